@@ -113,7 +113,7 @@ func TestHooksDoNotRequestLogs(t *testing.T) {
 func TestUpgradeCheckPodMetadata(t *testing.T) {
 	const pod = "pod: {metadata: {labels: {mesh: enabled}, annotations: {inject: always}}}\n"
 	for check, want := range map[string]struct{ mesh, annotations string }{
-		"null": {"enabled", "linkerd.io/inject=disabled"},
+		"{}": {"enabled", "linkerd.io/inject=disabled"},
 		"{podLabels: null, podAnnotations: null}":                       {"enabled", "linkerd.io/inject=disabled"},
 		"{podAnnotations: {inject: 'false'}}":                           {"enabled", "inject=false,linkerd.io/inject=disabled"},
 		"{podAnnotations: {linkerd.io/inject: enabled}}":                {"enabled", "linkerd.io/inject=enabled"},
