@@ -55,7 +55,7 @@ func secretTexts(m *strictyaml.Map, c *Client) []string {
 // appears outside comments and the full text appears somewhere in the file.
 func newCredentialSearcher(file, uncommented string) func(credential string) bool {
 	outsideComments := sync.OnceValue(func() func(string) bool { return newSearcher(uncommented) })
-	anywhere := sync.OnceValue(func() func(string) bool { return newSearcher(strings.ReplaceAll(file, "\x00", "")) })
+	anywhere := sync.OnceValue(func() func(string) bool { return newSearcher(file) })
 	return func(credential string) bool {
 		if credential == "" {
 			return false

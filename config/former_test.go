@@ -1,13 +1,11 @@
 package config_test
 
 import (
-	"encoding/binary"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf16"
 
 	"signet/config"
 	"signet/testutil"
@@ -27,15 +25,6 @@ const (
 		`{"kid":"Uj8kEiVz","alg":"RSA-OAEP","use":"enc",` + rsaKey + `,"x5c":["MIICmzCCAYMCBgGO"],"x5t":"tUcTw0bM8ciX","x5t#S256":"eF-XsrHWa6gw8"},` +
 		`{"kid":"V3rRzf_j","alg":"RS256","use":"sig",` + rsaKey + `,"x5c":["MIICmzCCAYMCBgGO"],"x5t":"tUcTw0bM8ciX","x5t#S256":"eF-XsrHWa6gw8"}]}`
 )
-
-// encodeUTF16 encodes text as UTF-16, the way PowerShell's > operator does.
-func encodeUTF16(text string) string {
-	file := []byte{0xff, 0xfe}
-	for _, unit := range utf16.Encode([]rune(text)) {
-		file = binary.LittleEndian.AppendUint16(file, unit)
-	}
-	return string(file)
-}
 
 func TestFormerKeys(t *testing.T) {
 	t.Parallel()
@@ -58,7 +47,9 @@ func TestFormerKeys(t *testing.T) {
 		"truncated coordinate":    {text: set(`"kid":"a","alg":"ES256",`+ecKey, `"kid":"b","alg":"ES256",`+ecKey[:len(ecKey)-8]+`"`), wantErr: `contains the key "b", which cannot verify "ES256" signatures`},
 		"private key in UAA JWKS": {text: set(`"kid":"a","alg":"EdDSA","value":` + quote(strings.ReplaceAll(pem, "PUBLIC", "PRIVATE")) + `,` + edKey), wantErr: "contains a private key"},
 		"no kid":                  {text: set(`"alg":"ES256",` + ecKey), want: []string{" ES256"}},
-		"UTF-16":                  {text: encodeUTF16(validSet), wantErr: "is encoded as UTF-16"},
+		"UTF-16":                  {text: testutil.UTF16(validSet), want: []string{"2021 key ES256"}},
+		"private key in UTF-16":   {text: testutil.UTF16(`{"keys": [{"kty": "EC", "d": "x"}]}`), wantErr: "private key"},
+		"Windows-1252":            {text: validSet + "\n\xfc", wantErr: "invalid UTF-8"},
 		"PEM":                     {text: pem, wantErr: "contains PEM or a single key instead of a JWKS"},
 		"bare JWK":                {text: "{" + ecKey + "}", wantErr: "contains PEM or a single key instead of a JWKS"},
 		"private key in PEM":      {text: strings.ReplaceAll(pem, "PUBLIC", "PRIVATE"), wantErr: "contains a private key"},

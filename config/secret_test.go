@@ -27,6 +27,7 @@ func TestSecretRead(t *testing.T) {
 	}{
 		"file":            {file("hvs.abc\r\n"), "hvs.abc"},
 		"inner spaces":    {file(" a b "), " a b"},
+		"UTF-16":          {file(testutil.UTF16("hvs.abc\r\n")), "hvs.abc"},
 		"byte order mark": {file("\ufeffhvs.abc\n"), "hvs.abc"},
 		"variable":        {config.Secret{Env: "SIGNET_TEST_SECRET"}, "from env"},
 	} {
@@ -43,7 +44,7 @@ func TestSecretRead(t *testing.T) {
 	}{
 		"empty file":                {file(""), "is empty"},
 		"only line breaks":          {file("\n\n"), "is empty"},
-		"UTF-16":                    {file("\xff\xfes\x003\x00\n\x00"), "save it as UTF-8"},
+		"Windows-1252":              {file("s3cret\xfc\n"), "line 1: invalid UTF-8; save the file as plain UTF-8"},
 		"two lines":                 {file("s3cret\nb\n"), "more than one line"},
 		"too long":                  {file(strings.Repeat("s3cret", 20000)), "longer than"},
 		"byte order mark, too long": {file("\ufeff" + strings.Repeat("s3cret", 20000)), "longer than"},

@@ -13,6 +13,7 @@ import (
 	"signet/clients"
 	"signet/internal/regularfile"
 	"signet/internal/strictyaml"
+	"signet/internal/textfile"
 )
 
 // Edit applies the edit function to the clients file at path. It replaces the file
@@ -38,6 +39,10 @@ func Edit(path string, edit func(path, text string) (string, error)) error {
 		return fmt.Errorf("reading the clients file: %w", err)
 	}
 
+	// An oversized file may have been cut within a character, and edit reports its size.
+	if err := textfile.Validate(original); err != nil && len(original) <= strictyaml.MaxSize {
+		return fmt.Errorf("%s was not changed: %w", path, err)
+	}
 	text, err := edit(path, string(original))
 	if err != nil {
 		return fmt.Errorf("%s was not changed: %w", path, err)

@@ -9,6 +9,26 @@ import (
 	"signet/testutil"
 )
 
+func TestEditLeavesOtherEncodingsAlone(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ text, want string }{
+		"UTF-16":          {testutil.UTF16("clients: []\n"), "line 1: invalid UTF-8"},
+		"appended UTF-16": {"clients: []\n#\x00\n\x00", "line 2: invalid UTF-8"},
+		"Windows-1252":    {"clients: []\n# M\xfcller\n", "line 2: invalid UTF-8"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := testutil.TempFile(t, "clients.yaml", c.text)
+			err := clientsfile.Edit(path, func(_, text string) (string, error) { return text + "# edited\n", nil })
+			if err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got %v, want %q", err, c.want)
+			}
+			if got := string(testutil.ReadFile(t, path)); got != c.text {
+				t.Errorf("the file changed to %q", got)
+			}
+		})
+	}
+}
+
 // Each case searches for client "a" in files other than new.yaml.
 func TestFindDuplicate(t *testing.T) {
 	t.Parallel()

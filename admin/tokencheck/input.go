@@ -14,6 +14,7 @@ import (
 
 	"signet/internal/jws"
 	"signet/internal/logsafe"
+	"signet/internal/textfile"
 )
 
 // MaxInput is the size limit of the input. It leaves room for a response with the largest
@@ -35,16 +36,6 @@ func IsCredential(text string) bool {
 
 const jwtPrefix = "eyJ" // {" in base64
 
-// toASCII removes a leading byte order mark and the NUL bytes of UTF-16, which PowerShell
-// writes. It keeps a later byte order mark, because an API would receive it.
-func toASCII(input []byte) string {
-	text := strings.ReplaceAll(string(input), "\x00", "")
-	for _, mark := range []string{"\xff\xfe", "\xfe\xff", "\ufeff"} {
-		text = strings.TrimPrefix(text, mark)
-	}
-	return text
-}
-
 // These patterns match text that an API would take for part of the token, such as padding or
 // an escaped line break.
 var (
@@ -59,12 +50,12 @@ func extract(input []byte) (compact string, repaired bool, err error) {
 		return "", false, fmt.Errorf("the input exceeds %d KiB: pass only the token", MaxInput>>10)
 	}
 
-	text := toASCII(input)
+	input, _ = textfile.Decode(input) // a token is ASCII
 	var response struct {
 		AccessToken string `json:"access_token"`
 	}
-	_ = json.Unmarshal([]byte(text), &response) // most input is not JSON
-	text = strings.TrimSpace(cmp.Or(response.AccessToken, text))
+	_ = json.Unmarshal(input, &response) // most input is not JSON
+	text := strings.TrimSpace(cmp.Or(response.AccessToken, string(input)))
 
 	// Remove secrets first, or Find could take one for the rest of a wrapped signature.
 	public := secretPattern.ReplaceAllString(text, " ")

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"signet/internal/logsafe"
+	"signet/internal/textfile"
 )
 
 // Config describes what an API expects of a token.
@@ -129,7 +130,8 @@ func Run(ctx context.Context, cfg Config, input []byte) (*Report, error) {
 	}
 
 	r := &Report{Header: logsafe.JSON(t.header), Claims: logsafe.JSON(t.payload), Repaired: repaired}
-	request := t.checkRequest(toASCII(input))
+	text, _ := textfile.Decode(input) // as in extract
+	request := t.checkRequest(string(text))
 	if cfg.Issuer == "" {
 		c := checks{request: request}
 		r.Verdict, r.Summary = c.verdict(verification{err: errors.New("the token was only decoded; add --issuer URL to check it")})

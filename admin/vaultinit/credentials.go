@@ -13,6 +13,7 @@ import (
 
 	"signet/admin/secretid"
 	"signet/internal/regularfile"
+	"signet/internal/textfile"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
@@ -58,7 +59,8 @@ func missingOrEmpty(file string) bool {
 	if err != nil {
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	return len(bytes.TrimSpace(text)) == 0
+	text, err = textfile.Decode(text)
+	return err == nil && len(bytes.TrimSpace(text)) == 0
 }
 
 // belongsToOtherDeployment reports whether a token's policies lack the expected policy (e.g.

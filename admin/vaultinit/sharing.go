@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"signet/admin/secretid"
+	"signet/internal/textfile"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
 )
@@ -84,7 +85,8 @@ func (p *planner) secretIDsWithIssuer(ctx context.Context, id vaultspec.Identity
 // ownAccessor returns the accessor of the SecretID stored in file, or "" if the file does
 // not hold a valid SecretID.
 func (p *planner) ownAccessor(ctx context.Context, role, file string) (string, error) {
-	text, _ := os.ReadFile(file) //nolint:gosec // G304: the path comes from the configuration
+	text, _ := os.ReadFile(file)    //nolint:gosec // G304: the path comes from the configuration
+	text, _ = textfile.Decode(text) // the login reports an unusable file
 	secret := strings.TrimSpace(string(text))
 	if secret == "" {
 		return "", nil

@@ -8,13 +8,16 @@ import (
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"signet/testutil"
 )
 
 func TestParseKeysNamesWrongFormat(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]error{
-		"\xff\xfe{\x00}\x00":                    errUTF16,
-		"\xfe\xff\x00{\x00}":                    errUTF16,
+		testutil.UTF16(`{"kty": "EC", "d": "x"}`):                      errPrivate,
+		"# keys\n" + testutil.UTF16("-----BEGIN PRIVATE KEY-----")[2:]: errPrivate,
+		testutil.UTF16("# keys\n") + "-----BEGIN PRIVATE KEY-----":     errPrivate,
 		"ssh-ed25519 AAAA":                      errSSH,
 		`{"issuer": "https://idp.example.com"}`: errNotKeys,
 		"-----BEGIN RSA PUBLIC KEY-----\nAAAA\n-----END RSA PUBLIC KEY-----\n": errUnusableKey,

@@ -48,7 +48,8 @@ type ListItem struct {
 }
 
 // ParseLayout is like [Parse], but also locates the values. It searches the text for each
-// token in turn, because the lexer's offsets and columns are not exact.
+// token in turn, because the lexer's offsets and columns are not exact. The text must not
+// be UTF-16.
 func ParseLayout(text string) *Layout {
 	l := &Layout{Document: Parse([]byte(text)), Text: text, spans: map[*token.Token]Span{}}
 	t := firstToken(l.root.node)

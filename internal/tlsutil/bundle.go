@@ -45,7 +45,8 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	b := &Bundle{}
 	var skipped, trusted []string
 	count := 0
-	blocks := findBlocks(data)
+	text := decodeText(data)
+	blocks := findBlocks(text)
 	for _, block := range blocks {
 		problem, damaged := b.add(block)
 		if problem == "" {
@@ -67,22 +68,19 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	}
 
 	if len(b.Certificates) == 0 {
-		if allCommentedOut(data, blocks) {
+		if allCommentedOut(text, blocks) {
 			return nil, fmt.Errorf("no certificate in %s: %w", name, errCommentedOut)
 		}
-		if f, ok := detectFormat(data); ok {
-			skipped = []string{"the file is " + f.advice()}
-		}
 		if len(skipped) == 0 {
-			return nil, fmt.Errorf("no certificate in %s", name)
+			return nil, fmt.Errorf("no certificate in %s: %s", name, mustBePEM)
 		}
 		return nil, fmt.Errorf("no certificate in %s can be used: %s", name, strings.Join(skipped, "; "))
 	}
 
-	if containsDER(data) {
-		skipped = append(skipped, "part of the file is "+formatDER.advice())
+	if strings.ContainsFunc(text, func(r rune) bool { return r < '\a' }) {
+		skipped = append(skipped, "part of the file is binary, so it is skipped; "+mustBePEM)
 	}
-	if endsInBeginMarker(data) {
+	if endsInBeginMarker(text) {
 		skipped = append(skipped, "the file ends in the middle of a BEGIN marker, so it may be truncated")
 	}
 	for _, problem := range slices.Concat(skipped, trusted) {
@@ -90,6 +88,8 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 	}
 	return b, nil
 }
+
+const mustBePEM = "the file must be PEM, with each certificate after " + beginMarker
 
 var errCommentedOut = errors.New("every certificate is commented out")
 
@@ -100,11 +100,10 @@ func errTooLarge(name string) error {
 // add adds the certificate in a block to b, or returns the reason why it cannot. Blocks of
 // other kinds, such as private keys, are not a problem.
 func (b *Bundle) add(block block) (problem string, damaged bool) {
-	const truncated = "the certificate is truncated or corrupt"
-	if f, ok := formatsByLabel[block.label]; ok && !block.orphan {
-		return "the block is " + f.advice(), false
-	}
+	const truncated = "the certificate is truncated or corrupt, or is not X.509"
 	switch {
+	case block.label == "PKCS7" || strings.HasSuffix(block.label, " CERTIFICATE"):
+		return "the " + block.label + " block is skipped; " + mustBePEM, false
 	case block.label != "CERTIFICATE":
 		return "", false
 	case block.orphan:
@@ -120,9 +119,6 @@ func (b *Bundle) add(block block) (problem string, damaged bool) {
 		return "", false
 	}
 
-	if f, _ := detectFormat(der); f == formatPKCS7 { // Microsoft's CA labels its chains as certificates
-		return "the block is " + formatPKCS7PEM.advice(), true
-	}
 	var outline certificateOutline
 	if rest, err := asn1.Unmarshal(der, &outline); err != nil || len(rest) > 0 {
 		return truncated, true

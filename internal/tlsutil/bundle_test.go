@@ -17,10 +17,8 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// utf16 encodes ASCII text as Windows PowerShell writes it.
-func utf16(text string) string {
-	return "\xff\xfe" + strings.Join(strings.Split(strings.ReplaceAll(text, "\n", "\r\n"), ""), "\x00") + "\x00"
-}
+// utf16 encodes text as Windows PowerShell writes it.
+func utf16(text string) string { return testutil.UTF16(strings.ReplaceAll(text, "\n", "\r\n")) }
 
 func prefixLines(prefix, text string) string {
 	return prefix + strings.NewReplacer("\n", "\n"+prefix, "\r", "\r"+prefix).Replace(text) + "\n"
@@ -48,6 +46,9 @@ func TestParseBundle(t *testing.T) {
 		"CRLF":                   {text: strings.ReplaceAll(a+b, "\n", "\r\n"), count: 2},
 		"CR":                     {text: strings.ReplaceAll("# CAs\n"+a+b, "\n", "\r"), count: 2},
 		"appended UTF-16":        {text: bare(a) + utf16(b), count: 2},
+		"appended without mark":  {text: a + utf16(b)[2:], count: 2},
+		"appended to UTF-16":     {text: utf16(a) + b, count: 2},
+		"Latin-1 comment":        {text: a + "# Z\xfcrich\n" + b, count: 2},
 		"ca_chain in a template": {text: fmt.Sprint([]string{bare(a), bare(b)}), count: 2},
 		"ca_chain as JSON":       {text: string(asJSON), count: 2},
 		"indented":               {text: a + prefixLines(" \t\u00a0", b), count: 2},
@@ -64,8 +65,8 @@ func TestParseBundle(t *testing.T) {
 		"truncated in the middle":  {text: a + a[:len(a)/2] + b, count: 2, warning: afterA + "the certificate is truncated", damaged: true},
 		"truncated in a marker":    {text: a + b[:15], count: 1, warning: "may be truncated"},
 		"bytes missing":            {text: a + encode("CERTIFICATE", second.Chain[0].Raw[:99]), count: 1, warning: "truncated", damaged: true},
-		"appended DER":             {text: a + string(second.Chain[0].Raw), count: 1, warning: "openssl x509 -inform DER"},
-		"appended PKCS#7":          {text: a + encode("PKCS7", []byte("x")), count: 1, warning: "openssl pkcs7"},
+		"appended DER":             {text: a + string(second.Chain[0].Raw), count: 1, warning: "must be PEM"},
+		"appended PKCS#7":          {text: a + encode("PKCS7", []byte("x")), count: 1, warning: "must be PEM"},
 		"words before BEGIN":       {text: a + "DISABLED " + b, count: 2, warning: afterA + "the certificate is trusted"},
 		"unknown comment sign":     {text: a + "% " + b, count: 2, warning: afterA + "the certificate is trusted"},
 		"comment sign after END":   {text: strings.TrimSpace(a) + "// " + b, count: 2, warning: "is trusted"},
@@ -156,27 +157,19 @@ func TestReadBundleLeavesPipeUnopened(t *testing.T) {
 	}
 }
 
-// These are the first bytes of files that OpenSSL and Windows write.
-const (
-	pkcs7Start     = "\x30\x82\x01\xb1\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02\xa0"
-	pkcs12Start    = "\x30\x82\x04\x1a\x02\x01\x03\x30\x82"
-	pkcs12BERStart = "\x30\x80\x02\x01\x03\x30\x80"
-)
+// pkcs12Start holds the first bytes of an archive that OpenSSL wrote.
+const pkcs12Start = "\x30\x82\x04\x1a\x02\x01\x03\x30\x82"
 
-func TestParseBundleNamesOtherFormats(t *testing.T) {
+func TestParseBundleRejectsOtherFormats(t *testing.T) {
 	t.Parallel()
 	der := pemtest.NewCA(t).Chain[0].Raw
 	for text, want := range map[string]string{
-		string(der):                         "DER certificate; convert it with `openssl x509 -inform DER -in OLD",
-		pkcs7Start:                          "PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs -inform DER -in OLD",
-		encode("PKCS7", []byte(pkcs7Start)): "PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs -in OLD",
-		encode("CERTIFICATE", []byte(pkcs7Start)): "PKCS#7 bundle; convert it with `openssl pkcs7 -print_certs -in OLD",
-		pkcs12Start:                        "PKCS#12 archive; convert it with `openssl pkcs12 -nokeys",
-		pkcs12BERStart:                     "PKCS#12 archive",
-		encode("TRUSTED CERTIFICATE", der): "convert it with `openssl x509 -in OLD",
-		`{"keys": [{"use": "x509-svid"}]}`: "SPIFFE JSON bundle; convert it with `jq",
+		string(der):                        "no certificate in ca.pem: the file must be PEM",
+		pkcs12Start:                        "must be PEM",
+		encode("PKCS7", []byte("x")):       "must be PEM",
+		encode("TRUSTED CERTIFICATE", der): "must be PEM",
+		encode("CERTIFICATE", []byte("x")): "is not X.509",
 		pemtest.Unusable(t):                "negative serial number",
-		"0\xff":                            "no certificate in ca.pem",
 	} {
 		if _, err := tlsutil.ParseBundle("ca.pem", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.30q: got %v, want %q", text, err, want)
@@ -200,7 +193,7 @@ func TestLoadPairFromOneFile(t *testing.T) {
 func FuzzParseBundle(f *testing.F) {
 	ca := pemtest.NewCA(f)
 	text := ca.PEM()
-	for _, seed := range []string{text, text[:100], strings.TrimSpace(text) + text, utf16(text), "#" + text, pemtest.Unusable(f), pkcs7Start, pkcs12Start, string(ca.Chain[0].Raw)} {
+	for _, seed := range []string{text, text[:100], strings.TrimSpace(text) + text, utf16(text), "#" + text, pemtest.Unusable(f), pkcs12Start, string(ca.Chain[0].Raw)} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, input string) {

@@ -36,7 +36,7 @@ func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 
 // firstKey returns the first private key in a file, as PEM that crypto/tls can read.
 func firstKey(name string, data []byte) ([]byte, error) {
-	for _, b := range findBlocks(data) {
+	for _, b := range findBlocks(decodeText(data)) {
 		if b.decoded == nil || !strings.HasSuffix(b.label, "PRIVATE KEY") {
 			continue
 		}
@@ -48,14 +48,7 @@ func firstKey(name string, data []byte) ([]byte, error) {
 		return pem.EncodeToMemory(&pem.Block{Type: b.label, Bytes: b.decoded.Bytes}), nil
 	}
 
-	hint := ""
-	switch f, _ := detectFormat(data); f {
-	case formatPKCS12:
-		hint = ": the file is " + formatPKCS12Key.advice()
-	case formatDERKey:
-		hint = ": the file is " + f.advice()
-	}
-	return nil, fmt.Errorf("failed to find a complete PEM private key in %s%s", name, hint)
+	return nil, fmt.Errorf("failed to find a complete private key in %s: the file must be PEM", name)
 }
 
 // sortedPair returns the certificate that matches the private key, together with its chain.

@@ -88,8 +88,8 @@ eA==
 		{"legacy encryption", parameters + legacyKey, "has a passphrase"},
 		{"mismatched key", issue(t, template{name: "other"}, nil).keyPEM(t), "private key does not match"},
 		{"no key", parameters, "failed to find"},
-		{"PKCS#12", pkcs12Start, "openssl pkcs12 -nocerts"},
-		{"DER", "\x30\x81\x87\x02\x01\x00\x30\x13", "openssl pkey -inform DER"},
+		{"PKCS#12", pkcs12Start, "must be PEM"},
+		{"DER", "\x30\x81\x87\x02\x01\x00\x30\x13", "must be PEM"},
 	} {
 		cert := testutil.TempFile(t, "cert.pem", encode("CERTIFICATE", leaf.certificate.Raw))
 		_, err := tlsutil.LoadPair(cert, testutil.TempFile(t, "key.pem", c.key))

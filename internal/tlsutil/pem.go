@@ -1,11 +1,12 @@
 package tlsutil
 
 import (
-	"bytes"
 	"encoding/pem"
 	"regexp"
 	"slices"
 	"strings"
+
+	"signet/internal/textfile"
 )
 
 // A block is a PEM block, or what remains of one.
@@ -27,15 +28,18 @@ var commentPattern = regexp.MustCompile(`^(//|;|/\*|<!--)`)
 // matches the bytes of a UTF-16 byte order mark, which are not valid UTF-8.
 const indentation = " \t\u00a0\ufeff\ufffd"
 
-// textNormalizer converts line endings. It also removes NUL bytes, which turns UTF-16 into
-// ASCII even if PowerShell has appended it to a file in another encoding.
-var textNormalizer = strings.NewReplacer("\x00", "", "\r\x00\n", "\n", "\r\n", "\n", "\r", "\n")
+var lineEndings = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// findBlocks returns the PEM blocks in data. Unlike encoding/pem, it finds markers anywhere
+// decodeText returns the text of a PEM file, with Unix line endings.
+func decodeText(data []byte) string {
+	text, _ := textfile.Decode(data) // PEM is ASCII, and the text around it may be in any encoding
+	return lineEndings.Replace(string(text))
+}
+
+// findBlocks returns the PEM blocks in text. Unlike encoding/pem, it finds markers anywhere
 // on a line, and it returns damaged blocks too. A marker that follows a # on its line is a
 // comment, and so are the markers on a line that matches commentPattern.
-func findBlocks(data []byte) (blocks []block) {
-	text := textNormalizer.Replace(string(data))
+func findBlocks(text string) (blocks []block) {
 	var (
 		number, offset int
 		closer         string // what ends the block comment that is open, if any
@@ -104,17 +108,17 @@ func commentCloser(closer, line string) string {
 
 const beginMarker = "-----BEGIN CERTIFICATE-----"
 
-// allCommentedOut reports whether data has certificates, but none of them is among its blocks.
-func allCommentedOut(data []byte, blocks []block) bool {
+// allCommentedOut reports whether text has certificates, but none of them is among its blocks.
+func allCommentedOut(text string, blocks []block) bool {
 	active := func(b block) bool { return b.label == "CERTIFICATE" && !b.orphan }
-	return !slices.ContainsFunc(blocks, active) && strings.Contains(textNormalizer.Replace(string(data)), beginMarker)
+	return !slices.ContainsFunc(blocks, active) && strings.Contains(text, beginMarker)
 }
 
-// endsInBeginMarker reports whether data ends in an incomplete BEGIN marker, which findBlocks
-// takes for text.
-func endsInBeginMarker(data []byte) bool {
+// endsInBeginMarker reports whether text ends in an incomplete BEGIN marker, which findBlocks
+// ignores.
+func endsInBeginMarker(text string) bool {
 	for n := len("-----B"); n < len(beginMarker); n++ {
-		if bytes.HasSuffix(data, []byte(beginMarker[:n])) {
+		if strings.HasSuffix(text, beginMarker[:n]) {
 			return true
 		}
 	}

@@ -82,7 +82,7 @@ func TestCheck(t *testing.T) {
 		"mistyped pattern":         {func(c *collector) { c.configure("signet.*", "signet-*") }, clitest.ExitFailed, "check auditor.records"},
 		"wrong device":             {func(c *collector) { c.appendTo("signet.yaml", "  audit_device: spare\n") }, clitest.ExitFailed, "auditor.vault_log"},
 		"results are a file":       {func(c *collector) { c.configure("results: results", "results: token") }, clitest.ExitFailed, "auditor.results: cannot write"},
-		"UTF-16 accept file":       {func(c *collector) { c.writeFile("accepted", "\xff\xfe#\x00") }, clitest.ExitFailed, "UTF-16"},
+		"UTF-16 accept file":       {func(c *collector) { c.writeFile("accepted", "\xff\xfe#\x00") }, clitest.ExitFailed, "invalid UTF-8"},
 		"unlisted replica":         {func(c *collector) { c.appendTo("signet.yaml", "  replicas: [app1]\n") }, clitest.ExitFailed, "from signet-1, which auditor.replicas"},
 		"unknown ring":             {func(c *collector) { c.configure("name: es", "name: other") }, clitest.ExitFailed, "the records use es"},
 		"no configuration":         {func(c *collector) { c.must(os.Remove("signet.yaml")) }, clitest.ExitFailed, "docs/nightly-audit.md"},

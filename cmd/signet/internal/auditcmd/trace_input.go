@@ -14,6 +14,7 @@ import (
 	"signet/admin/auditor/trace"
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/jws"
+	"signet/internal/textfile"
 )
 
 const (
@@ -70,7 +71,8 @@ func (o *traceOptions) readInput(in io.Reader) (text string, literal bool, err e
 	}
 
 	raw, err := io.ReadAll(io.LimitReader(in, maxInputSize+1))
-	text = strings.ReplaceAll(string(raw), "\x00", "") // PowerShell writes UTF-16
+	decoded, _ := textfile.Decode(raw) // a token is ASCII, and an email may be in any encoding
+	text = string(decoded)
 	if signetJTI.MatchString(o.subject) && len(jws.Find(text)) == 0 {
 		return o.subject, true, nil // a script may save its results under the jti
 	}

@@ -14,6 +14,7 @@ import (
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/jws"
+	"signet/internal/textfile"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
 )
@@ -93,6 +94,7 @@ func readPublicKeys(ctx context.Context, conn transit.ReadWriter, cfg *config.Co
 // output has each JWK on a separate, possibly indented line. The caller prefixes errors
 // with the file's name.
 func parseKeyFile(text []byte) ([]jose.JSONWebKey, error) {
+	text, _ = textfile.Decode(text) // keys are ASCII
 	keys, fileErr := jws.ParseOwnKeys(text)
 	if fileErr == nil {
 		return keys, nil

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"signet/internal/jws"
+	"signet/internal/textfile"
 	"signet/internal/wait"
 )
 
@@ -27,7 +27,8 @@ func readStdinAssertion(ctx context.Context, stdin io.Reader) (string, error) {
 	if len(text) > maxSize {
 		return "", errors.New("standard input exceeds 1 MiB: pass only the workload's JWT")
 	}
-	found := jws.Find(strings.TrimPrefix(string(text), "\ufeff"))
+	text, _ = textfile.Decode(text) // a JWT is ASCII
+	found := jws.Find(string(text))
 	if len(found) != 1 {
 		return "", fmt.Errorf("standard input contains %d JWTs, want exactly one: pass only the JWT that identifies this workload", len(found))
 	}
