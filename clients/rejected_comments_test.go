@@ -2,7 +2,6 @@ package clients
 
 import (
 	"regexp"
-	"strings"
 	"testing"
 )
 
@@ -15,7 +14,7 @@ func FuzzWithoutComments(f *testing.F) {
 	}
 	comment := regexp.MustCompile(`(^|[\s\pZ,\[])#[^\r\n]*`)
 	f.Fuzz(func(t *testing.T, text string) {
-		if got, want := withoutComments(text), comment.ReplaceAllString(strings.ReplaceAll(text, "\x00", ""), "$1"); got != want {
+		if got, want := withoutComments(text), comment.ReplaceAllString(text, "$1"); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	})

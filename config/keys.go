@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"signet/internal/duration"
 	"signet/internal/finding"
 	"signet/internal/jws"
 	"signet/internal/strictyaml"
@@ -132,7 +133,7 @@ func (c *Config) postQuantumWarnings() []finding.Finding {
 func checkWholeSeconds(m *strictyaml.Map, key string, d time.Duration) {
 	if d%time.Second != 0 {
 		roundedUp := d.Truncate(time.Second) + time.Second
-		m.Reject(key, compact(d)+" is not a whole number of seconds", "use "+compact(roundedUp))
+		m.Reject(key, duration.Format(d)+" is not a whole number of seconds", "use "+duration.Format(roundedUp))
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"signet/clients"
-	"signet/internal/strictyaml"
+	"signet/internal/duration"
 	"signet/internal/wait"
 )
 
@@ -24,7 +24,7 @@ func (i *Issuer) checkQuota(ctx context.Context, client *clients.Client) error {
 
 	i.metrics.limited.count(client.ID)
 	e := Reject(RateLimited, "the client has started its quota of %d sessions within %s; refresh sessions instead of starting new ones, or ask a Signet operator to raise session_quota",
-		client.SessionQuota, strictyaml.FormatDuration(i.cfg.Defaults.SessionFor(client).QuotaPeriod))
+		client.SessionQuota, duration.Format(i.cfg.Defaults.SessionFor(client).QuotaPeriod))
 	e.RetryAfter = time.Minute // the quota may take days to recover, but an operator can free it sooner
 	return e
 }

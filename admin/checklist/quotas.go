@@ -10,8 +10,8 @@ import (
 
 	"signet/clients"
 	"signet/config"
+	"signet/internal/duration"
 	"signet/internal/humanize"
-	"signet/internal/strictyaml"
 	"signet/refresh"
 )
 
@@ -50,7 +50,7 @@ func (l List) checkQuotas(ctx context.Context, cfg *config.Config, store *refres
 			return
 		}
 
-		period := strictyaml.FormatDuration(limits.QuotaPeriod)
+		period := duration.Format(limits.QuotaPeriod)
 		ceiling := int(maxMemory / 2 / loopBytes(c, limits))
 		switch {
 		case c.SessionQuota == 0:

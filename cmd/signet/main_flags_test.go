@@ -10,9 +10,9 @@ import (
 func TestInvalidDurationNamesRemedy(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
-		"client add a --absolute 30d": `--absolute: "30d" is not a duration; use a number and a unit, such as 30s, 5m or 24h (30d is 720h)`,
-		"client new --ttl 1d":         "(1d is 24h)",
-		"audit check --wait 2d":       "(2d is 48h)",
+		"client add a --absolute 4w":  `--absolute: "4w" is not a duration; use a number and a unit, such as 30s, 5m, 24h or 90d`,
+		"client new --ttl 1.5d":       "use a number and a unit",
+		"audit check --wait 999999d":  "use a number and a unit",
 		"audit reconcile --margin 10": "use a number and a unit",
 		"vault init --wait=":          `--wait: "" is not a duration`,
 

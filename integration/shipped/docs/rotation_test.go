@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"signet/config"
-	"signet/internal/strictyaml"
+	"signet/internal/duration"
 	"signet/vaultkeys/lifecycle"
 )
 
@@ -50,7 +50,7 @@ func TestRotationTimeline(t *testing.T) {
 	for i, step := range steps {
 		text := "0"
 		if offset := step.Sub(rotated); offset != 0 {
-			text = "+" + strictyaml.FormatDuration(offset)
+			text = "+" + duration.Format(offset)
 		}
 		if row := fmt.Sprintf("\n| %d | %s | ", i+1, text); !strings.Contains(string(page), row) {
 			t.Errorf("key-rotation.md has no row %q", row)

@@ -9,6 +9,7 @@ import (
 	"signet/admin/auditor/trace"
 	"signet/audit"
 	"signet/cmd/signet/internal/cli"
+	"signet/internal/humanize"
 	"signet/refresh"
 )
 
@@ -112,7 +113,7 @@ func writeSession(t cli.Table, r *trace.Report) {
 
 	first, last := r.Lineage[0], r.Lineage[len(r.Lineage)-1]
 	writeField(t, "Session",
-		first.SID+", with "+cli.Plural(len(r.Lineage), "token"),
+		first.SID+", with "+humanize.Plural(len(r.Lineage), "token", "tokens"),
 		"the first at "+cli.Time(first.Time)+", by the grant "+describeGrant(first.Record))
 	if len(r.Lineage) > 1 {
 		writeField(t, "", "the last at "+cli.Time(last.Time))
@@ -139,7 +140,7 @@ func writeEventFields(t cli.Table, events []*trace.Record) {
 			labeled(": ", describeReason(e))+", "+e.String())
 	}
 	if retries > 0 {
-		writeField(t, "Event", cli.Plural(retries, "refresh token")+" retried within the grace period")
+		writeField(t, "Event", humanize.Plural(retries, "refresh token", "refresh tokens")+" retried within the grace period")
 	}
 }
 

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -18,40 +17,6 @@ func KeyVersion(n int) string {
 		return None
 	}
 	return strconv.Itoa(n)
-}
-
-// FormatDuration formats d using its largest nonzero unit and the next smaller one, as in
-// 12d3h or 1h30m. It rounds down, and omits the smaller unit if its value is zero.
-func FormatDuration(d time.Duration) string {
-	const day = 24 * time.Hour
-	parts := []string{
-		fmt.Sprintf("%dd", d/day),
-		fmt.Sprintf("%dh", d%day/time.Hour),
-		fmt.Sprintf("%dm", d%time.Hour/time.Minute),
-		fmt.Sprintf("%ds", d%time.Minute/time.Second),
-	}
-
-	isZero := func(part string) bool { return part[0] == '0' }
-	for i, part := range parts {
-		if isZero(part) {
-			continue
-		}
-		if i+1 < len(parts) && !isZero(parts[i+1]) {
-			return part + parts[i+1]
-		}
-		return part
-	}
-	return "0s"
-}
-
-// Plural formats a count with the singular or plural of noun, as in "1 finding" or "2
-// findings". Unlike humanize.Plural, it omits thousands separators, because scripts read
-// command output.
-func Plural[N int | uint64](n N, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // None is the placeholder printed for a value that is unknown or not applicable.

@@ -3,7 +3,6 @@ package cli
 import (
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 
 	"signet/admin/auditor/archive"
 	"signet/admin/auditor/logscan"
+	"signet/internal/duration"
 )
 
 // ExpandGlobs expands the glob patterns among a flag's values. Each value is a path, a glob
@@ -53,7 +53,7 @@ func ParseTime(name, text string) (time.Time, error) {
 		return midnight.AddDate(0, 0, -1), nil
 	}
 
-	if age := parseAge(text); age > 0 {
+	if age, err := duration.Parse(text); err == nil && age > 0 {
 		return time.Now().UTC().Add(-age).Truncate(time.Second), nil
 	}
 
@@ -65,20 +65,6 @@ func ParseTime(name, text string) (time.Time, error) {
 		return t, Usagef("--%s %s: use a time such as 2026-11-27T12:00:00Z, an age such as 1h or 7d, or a day (a date, yesterday or today), which means midnight UTC", name, text)
 	}
 	return t, nil
-}
-
-// parseAge parses a Go duration or a whole number of days, such as "7d". It returns zero
-// for any other input.
-func parseAge(text string) time.Duration {
-	if number, inDays := strings.CutSuffix(text, "d"); inDays {
-		days, err := strconv.ParseUint(number, 10, 16) // limited to 16 bits so that the Duration cannot overflow
-		if err != nil {
-			return 0
-		}
-		return time.Duration(days) * 24 * time.Hour
-	}
-	age, _ := time.ParseDuration(text) // zero on error
-	return age
 }
 
 // LogSource returns a source that reads the given files. The name identifies the log in

@@ -50,7 +50,8 @@ func TestConfirmCanceled(t *testing.T) {
 func TestIsTerminal(t *testing.T) {
 	for path, want := range map[string]bool{
 		os.DevNull:  false,
-		"/dev/zero": true,
+		"/dev/zero": false, // a character device
+		"/dev/ptmx": true,
 		os.Args[0]:  false, // a regular file
 	} {
 		file, err := os.Open(path)

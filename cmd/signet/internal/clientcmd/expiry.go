@@ -2,12 +2,12 @@ package clientcmd
 
 import (
 	"errors"
-	"strconv"
 	"strings"
 	"time"
 
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
+	"signet/internal/duration"
 	"signet/internal/strictyaml"
 )
 
@@ -32,21 +32,17 @@ func (f *expiryFlag) Set(text string) error {
 	return err
 }
 
-// parseExpiry parses a number of days or a duration, both counted from now, or else a date or
-// time as the clients file has it.
+// parseExpiry parses a duration, which counts from now, or else a date or time as the
+// clients file has it.
 func parseExpiry(text string, now time.Time) (time.Time, error) {
 	t, err := clients.ParseExpiry(text)
 	if errors.Is(err, strictyaml.ErrAmbiguousTime) {
 		return time.Time{}, err
 	}
 
-	if number, ok := strings.CutSuffix(text, "d"); ok {
-		var days uint64
-		days, err = strconv.ParseUint(number, 10, 16)
-		t = now.UTC().AddDate(0, 0, int(days))
-	} else if d, durationErr := time.ParseDuration(text); durationErr == nil {
+	if d, durationErr := duration.Parse(text); durationErr == nil {
 		// Someone who writes 3m for a secret's lifetime may mean months.
-		if !strings.Contains(text, "h") && strings.HasSuffix(text, "m") {
+		if !strings.ContainsAny(text, "dh") && strings.HasSuffix(text, "m") {
 			return time.Time{}, errors.New("m could mean minutes or months; write minutes as in 0h30m, or use days as in 90d")
 		}
 		t, err = now.Add(d), nil
@@ -71,5 +67,5 @@ func describeExpiry(t, now time.Time) string {
 	if remaining > time.Hour {
 		remaining = remaining.Round(time.Minute)
 	}
-	return "expires at " + cli.Time(t) + ", in " + cli.FormatDuration(remaining)
+	return "expires at " + cli.Time(t) + ", in " + duration.Short(remaining)
 }

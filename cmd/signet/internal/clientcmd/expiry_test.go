@@ -16,11 +16,11 @@ var expiryNow = time.Date(2027, 1, 10, 12, 0, 0, 5, time.FixedZone("", 3600))
 func TestParseExpiry(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"90d": "2027-04-10T11:00:00Z", "12h": "2027-01-10T23:00:00Z", "0h30m": "2027-01-10T11:30:00Z", "5s": "2027-01-10T11:00:05Z",
+		"90d": "2027-04-10T11:00:00Z", "12h": "2027-01-10T23:00:00Z", "1d30m": "2027-01-11T11:30:00Z", "0h30m": "2027-01-10T11:30:00Z", "5s": "2027-01-10T11:00:05Z",
 		"2027-03-31": "2027-03-31", "2027-03-31T12:00:00+02:00": "2027-03-31T10:00:00Z",
 		"0d": "future", "0": "future", "-1h": "future", "2027-01-10": "future",
 		"3m": "months",
-		"":   "such as 90d", "90": "such as 90d", "-1d": "such as 90d", "1.5d": "such as 90d", "1y": "such as 90d", "9999999d": "such as 90d",
+		"":   "such as 90d", "90": "such as 90d", "-1d": "future", "1.5d": "such as 90d", "1y": "such as 90d", "9999999d": "such as 90d",
 		"31.03.2027": "such as 90d", "2027-03-31T12:00:00": "ambiguous", "2027-03-31 12:00 CET": "ambiguous",
 		"2027-03-31 12:00 UTC": "2027-03-31T12:00:00Z",
 	} {
@@ -145,4 +145,10 @@ func TestExpiredSecretIsNotInUse(t *testing.T) {
 	if secrets := []listedCredential{old, {}}; oldInUse(secrets, expiryNow) || !oldInUse(secrets, expiryNow.Add(-time.Second)) {
 		t.Error("want a recently used secret to be in use until it expires")
 	}
+}
+
+// Replicas of 0.21.0 read the entry during a rolling upgrade, and do not parse days.
+func TestDaysAreWrittenAsHours(t *testing.T) {
+	t.Parallel()
+	clitest.WantContains(t, runClient(t, clitest.ExitOK, "new", "--id", "x", "--ttl", "1d", "--absolute", "30d"), "ttl: 24h", "absolute: 720h")
 }

@@ -9,6 +9,7 @@ import (
 
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
+	"signet/internal/duration"
 	"signet/internal/wait"
 	"signet/redisstate"
 	"signet/server/connect"
@@ -45,7 +46,7 @@ func (t *target) readUses(ctx context.Context, credentials []clients.Credential)
 func (u *credentialUses) print(cmd *cobra.Command, noun func(n int) string) {
 	for n, c := range u.credentials {
 		if at := c.LastUsedAt; !at.IsZero() {
-			cli.PrintErrf(cmd, "The %s %s was last used %s ago, at %s UTC, from %s.\n", noun(n), c.Name, cli.FormatDuration(time.Since(at)), cli.UTC(at), cli.Sanitize(c.From))
+			cli.PrintErrf(cmd, "The %s %s was last used %s ago, at %s UTC, from %s.\n", noun(n), c.Name, duration.Short(time.Since(at)), cli.UTC(at), cli.Sanitize(c.From))
 		} else if u.tracked {
 			cmd.PrintErrf("The %s %s has no recorded use.\n", noun(n), c.Name)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"signet/admin/keyadmin"
 	"signet/cmd/signet/internal/cli"
+	"signet/internal/duration"
 	"signet/vaultkeys"
 	"signet/vaultkeys/lifecycle"
 	"signet/vaultkeys/transit"
@@ -87,7 +88,7 @@ func describeSigning(r *keyadmin.RingListing) string {
 			return fmt.Sprintf("Version %d signs.", v.Version)
 		}
 		if v.State == lifecycle.Published {
-			return fmt.Sprintf("Version %d starts signing in %s.", v.Version, cli.FormatDuration(v.SignsFrom.At.Sub(r.Now.Time)))
+			return fmt.Sprintf("Version %d starts signing in %s.", v.Version, duration.Short(v.SignsFrom.At.Sub(r.Now.Time)))
 		}
 	}
 	return "No version can sign; see `signet keys list`."

@@ -1,0 +1,94 @@
+// Package duration parses and formats the durations that people write and read.
+package duration
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"signet/internal/humanize"
+)
+
+const day = 24 * time.Hour
+
+// Remedy says how to correct text that [Parse] rejects.
+const Remedy = "use a number and a unit, such as 30s, 5m, 24h or 90d"
+
+// daysPattern captures the sign, the days, and any smaller units.
+var daysPattern = regexp.MustCompile(`^([-+]?)(\d+)d(\d.*[hms])?$`)
+
+// Parse is like [time.ParseDuration], but text may start with a whole number of days, as in
+// 90d or 1d12h. A day is 24 hours.
+func Parse(text string) (time.Duration, error) {
+	parts := daysPattern.FindStringSubmatch(text)
+	if parts == nil {
+		return time.ParseDuration(text)
+	}
+
+	rest, err := time.ParseDuration(cmp.Or(parts[3], "0s"))
+	if err != nil {
+		return 0, err
+	}
+	days, err := strconv.ParseInt(parts[2], 10, 64)
+	if err != nil || time.Duration(days) > (math.MaxInt64-rest)/day {
+		return 0, fmt.Errorf("duration %q is too long", text)
+	}
+
+	d := time.Duration(days)*day + rest
+	if parts[1] == "-" {
+		return -d, nil
+	}
+	return d, nil
+}
+
+// Format formats d exactly and without trailing zero units, as in 24h or 1h30m. It is for
+// settings, files and JSON. It never uses days, which release 0.21.0 and scripts may not parse.
+func Format(d time.Duration) string {
+	s := d.String()
+	if strings.HasSuffix(s, "m0s") {
+		s = strings.TrimSuffix(s, "0s")
+	}
+	if strings.HasSuffix(s, "h0m") {
+		s = strings.TrimSuffix(s, "0m")
+	}
+	return s
+}
+
+// units holds the units of an approximate duration, largest first.
+var units = []struct {
+	size time.Duration
+	name string
+}{{day, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}, {time.Second, "second"}}
+
+// Short approximates d for a terminal, using its largest nonzero unit and the next smaller
+// one, as in 12d3h or 1h30m. It rounds down, and omits the smaller unit if its value is zero.
+func Short(d time.Duration) string {
+	text := ""
+	for _, unit := range units {
+		started := text != ""
+		if n := d / unit.size; n != 0 {
+			text += fmt.Sprintf("%d%c", n, unit.name[0])
+		}
+		if started {
+			break
+		}
+		d %= unit.size
+	}
+	return cmp.Or(text, "0s")
+}
+
+// Words approximates d for a web page, in the largest unit that it holds twice: "47 hours",
+// not "2 days". It rounds to the nearest, so that 3h59m is not announced as "3 hours".
+func Words(d time.Duration) string {
+	unit := units[0]
+	for _, unit = range units {
+		if d >= 2*unit.size {
+			break
+		}
+	}
+	return humanize.Plural(int(max(0, d).Round(unit.size)/unit.size), unit.name, unit.name+"s")
+}
