@@ -34,6 +34,15 @@ func TestUnitSettings(t *testing.T) {
 	}
 }
 
+// The verdict is the last line, after any number of findings.
+func TestJournaldKeepsTheAuditsVerdict(t *testing.T) {
+	t.Parallel()
+	unit := testutil.ReadFile(t, "signet-audit-reconcile.service")
+	if !regexp.MustCompile(`(?m)^LogRateLimitIntervalSec=1us$`).Match(unit) {
+		t.Error("the unit does not disable journald's rate limit")
+	}
+}
+
 // Enabling the nightly timer must also schedule a run after each reboot.
 func TestBootTimerIsEnabledWithTheNightlyTimer(t *testing.T) {
 	t.Parallel()
