@@ -31,7 +31,7 @@ func TestCluster(t *testing.T) {
 		t.Fatalf("got Helm %s, want Helm 4", version)
 	}
 	t.Log("Helm", version)
-	previousBinary := harness.SignetAt(t, previousCommit)
+	previousBinary := harness.PreviousBinary(t)
 	loadImages(t, previousBinary)
 
 	// The subtests take turns. On a small cluster, the guide's starting pods would compete

@@ -101,11 +101,10 @@ func (s *Stack) redisSection() string {
 		servers = &RedisServers{Addresses: []string{s.RedisLink.Addr}}
 	}
 	// Raise the timeout, because on a busy machine Redis can take longer than the default
-	// and replicas would treat that as an outage. There are two exceptions. Failover tests
-	// (Options.RedisServers) need to measure behavior under the default timeout, and older
-	// releases (Options.Binary or SIGNET_BIN) reject the timeout setting.
+	// and replicas would treat that as an outage. Failover tests (Options.RedisServers)
+	// are the exception, because they measure behavior under the default timeout.
 	timeout := ""
-	if s.options.RedisServers == nil && s.options.Binary == "" && os.Getenv("SIGNET_BIN") == "" {
+	if s.options.RedisServers == nil {
 		timeout = ", timeout: 1s"
 	}
 	return fmt.Sprintf(`{addresses: ["%s"], master_name: "%s", cluster: %t, insecure: true%s}`,

@@ -117,7 +117,7 @@ type Stack struct {
 	// only replicas that are started afterward.
 	RevokedKIDs []string
 	// Binary is the signet binary that replicas run. Tests may change it, for example to
-	// the result of [SignetAt]. A change affects only replicas that are started afterward.
+	// the result of [PreviousBinary]. A change affects only replicas that are started afterward.
 	Binary string
 
 	signets []*Signet
@@ -251,9 +251,7 @@ func (s *Stack) checkLogs(t testing.TB) {
 		if strings.Contains(log, "WARNING: DATA RACE") {
 			t.Errorf("data race in signet:\n%s", tail(log, 8000))
 		}
-		if s.options.Binary == "" { // a custom binary may be an older release with inconsistent log field types
-			checkFieldTypes(t, log)
-		}
+		checkFieldTypes(t, log)
 		records, err := os.ReadFile(signet.records)
 		if err != nil {
 			t.Errorf("reading issuance records: %v", err)

@@ -18,9 +18,6 @@ import (
 	"signet/testutil/realtest"
 )
 
-// earlierRelease is the commit of Signet 0.9.0.
-var earlierRelease = harness.CommitOf("0.9.0")
-
 // TestLongManualProcedures follows the manual's procedures on one deployment, and then
 // reconciles its whole history. The only result may be the one that the manual tells
 // operators to expect.
@@ -30,7 +27,7 @@ func TestLongManualProcedures(t *testing.T) {
 	t.Parallel()
 	o := &operator{credentials: "credentials/secret_id"}
 	o.stack = harness.New(t, &harness.Options{
-		Binary: harness.SignetAt(t, earlierRelease), Keeper: true, Audit: true, Times: &shortKeyTimes, LogLevel: "error",
+		Binary: harness.PreviousBinary(t), Keeper: true, Audit: true, Times: &shortKeyTimes, LogLevel: "error",
 		EditConfig: func(config string) string { return strings.Replace(config, "credentials/secret_id", o.credentials, 1) },
 	})
 	a := newAuditor(t, o.stack)

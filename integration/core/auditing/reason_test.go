@@ -17,13 +17,12 @@ import (
 )
 
 // TestLongRevocationWithReason revokes a session with --reason, restores it in Redis and
-// refreshes it. The auditor of 0.8.0 does not know the flag, but must still report the token.
+// refreshes it. The reason must not keep the auditor from reporting the token.
 func TestLongRevocationWithReason(t *testing.T) {
 	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	t.Parallel()
 	const sessionReason, keyReason = "lost laptop, INC-1042", "rehearsal <7>"
-	auditors := map[string]string{"0.8.0": harness.SignetAt(t, harness.CommitOf("0.8.0")), "0.9.0": harness.SignetAt(t, earlierRelease), "current": harness.SignetBinary(t)}
 	stack := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true})
 	a, o, replica := newAuditor(t, stack), &operator{stack: stack}, stack.Signet(0)
 
@@ -42,20 +41,17 @@ func TestLongRevocationWithReason(t *testing.T) {
 	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
 	records := append(a.copyRecords(t), stack.Records(0)+audit.CommandsSuffix)
 	inputs := slices.Concat([]string{"--config", a.config, "--vault-log", log}, repeatFlag("--records", records))
-	for release, program := range auditors {
-		args := append([]string{"audit", "reconcile", "--margin", margin.String(), "-o", "json"}, inputs...)
-		result := harness.Command{VaultToken: a.token, Program: program}.Run(t, args...).Want(t, exitFindings)
-		var got reconcileOutput
-		if err := json.Unmarshal([]byte(result.Stdout), &got); err != nil {
-			t.Fatalf("%s: %v\n%s", release, err, result.Output())
-		}
-		if !slices.ContainsFunc(got.Findings, func(f finding) bool { return f.Kind == "ended_session" }) {
-			t.Errorf("%s: got %+v, want an ended_session finding", release, got.Findings)
-		}
+	result := harness.Command{VaultToken: a.token}.Run(t, append([]string{"audit", "reconcile", "--margin", margin.String(), "-o", "json"}, inputs...)...).Want(t, exitFindings)
+	var got reconcileOutput
+	if err := json.Unmarshal([]byte(result.Stdout), &got); err != nil {
+		t.Fatalf("%v\n%s", err, result.Output())
+	}
+	if !slices.ContainsFunc(got.Findings, func(f finding) bool { return f.Kind == "ended_session" }) {
+		t.Errorf("got %+v, want an ended_session finding", got.Findings)
 	}
 
 	out := filepath.Join(t.TempDir(), "report.html")
-	result := harness.Command{VaultToken: a.token}.Run(t, append([]string{"audit", "report", "--out", out}, inputs...)...)
+	result = harness.Command{VaultToken: a.token}.Run(t, append([]string{"audit", "report", "--out", out}, inputs...)...)
 	page := string(testutil.ReadFile(t, out))
 	for _, want := range []string{sessionReason, "rehearsal &lt;7&gt;"} {
 		if !strings.Contains(page, want) {

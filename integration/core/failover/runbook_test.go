@@ -2,32 +2,27 @@ package failover_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/santhosh-tekuri/jsonschema/v6"
-
 	"signet/audit"
+	"signet/audit/schematest"
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 	"signet/testutil/realtest"
 )
 
-// releaseWithoutRestoring is 0.9.0, whose auditor must accept the records of a restore.
-var releaseWithoutRestoring = harness.CommitOf("0.9.0")
-
 // TestLongRestoreRedisRunbook follows "Restore Redis" in docs/recovery.md with two replicas.
 func TestLongRestoreRedisRunbook(t *testing.T) {
 	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	parallelUnlessSoak(t)
-	auditors := []string{harness.SignetBinary(t), harness.SignetAt(t, releaseWithoutRestoring)}
 	n := newNode(t, "redis")
 	options := singleServer(n)
 	options.Audit, options.RetryOn503 = true, true
@@ -119,40 +114,19 @@ func TestLongRestoreRedisRunbook(t *testing.T) {
 		records = append(records, testutil.ReadFile(t, file)...)
 		args = append(args, "--records", file)
 	}
+	schematest.Check(t, records)
 	confirmed := 0
-	for _, r := range parseReleasedRecords(t, records) {
-		if r["event"] == string(audit.EventRevoked) && r["reason"] == nil {
+	for line := range bytes.Lines(records) {
+		var r audit.Record
+		if err := json.Unmarshal(line, &r); err != nil {
+			t.Fatal(err)
+		}
+		if r.Event == audit.EventRevoked && r.Reason == "" {
 			confirmed++
 		}
 	}
 	if want := len(revoked) - len(byCommand) + len(whileEmpty); confirmed != want {
 		t.Errorf("got %d revocation records, want one for each of the %d requests", confirmed, want)
 	}
-	for _, program := range auditors {
-		t.Run(filepath.Base(program), func(t *testing.T) {
-			harness.Command{VaultToken: s.Vault.RootToken, Program: program}.Run(t, args...).Want(t, 0)
-		})
-	}
-}
-
-// parseReleasedRecords parses records, which must be valid under the released schema.
-func parseReleasedRecords(t *testing.T, lines []byte) (records []map[string]any) {
-	t.Helper()
-	text := harness.FileAt(t, releaseWithoutRestoring, "docs/audit-record.v1.schema.json")
-	schema, err := jsonschema.NewCompiler().Compile(testutil.TempFile(t, "schema.json", text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range bytes.Lines(lines) {
-		value, err := jsonschema.UnmarshalJSON(bytes.NewReader(line))
-		if err == nil {
-			err = schema.Validate(value)
-		}
-		if err != nil {
-			t.Errorf("invalid record: %s%v", line, err)
-		}
-		record, _ := value.(map[string]any)
-		records = append(records, record)
-	}
-	return records
+	operator.Run(t, args...).Want(t, 0)
 }

@@ -39,7 +39,7 @@ func TestLongLoginLoopWithCluster(t *testing.T) {
 func TestLongLoginLoopWithSentinelAndPreviousRelease(t *testing.T) {
 	realtest.Long(t)
 	t.Parallel()
-	previous := harness.SignetAt(t, harness.PreviousRelease.Commit)
+	previous := harness.PreviousBinary(t)
 	s := startSentinels(t, releasedFiles)
 	l := newLoginLoop(t, s.config, s.servers[0])
 	l.stack.Binary = previous

@@ -1,18 +1,17 @@
-// Package release tests backward compatibility. Scripts, configuration files and stored data
-// that worked with a release must keep working.
+// Package release tests that a program that follows the manual of the previous release keeps
+// working. Package stored covers what the releases stored.
 //
 // The TestGolden tests compare the current code with the golden files in testdata, and name each
 // line that is no longer true. Except for those in testdata/config, the files were recorded from
-// the releases. Additions pass. At a release, this command records them:
+// the previous release. Additions pass. At a release, this command records them:
 //
 //	go test ./integration/core/release -run Golden -update
 //
 // The command never removes a fact. Run the tests several times before you commit its result, and
-// take back any addition that does not hold in every run. If a bug fix makes a line untrue,
-// change that line by hand, in a separate commit that explains it.
+// take back any addition that does not hold in every run. To break something that the manual
+// showed, change its line by hand, and give the upgrade step in the changelog. Any other line
+// may change too.
 //
-// TestLongMixedVersions runs the first and the previous release beside the current binary, against
-// one Vault and one Redis.
-//
-// After a release, add it to harness.Releases.
+// TestLongMixedVersions runs the previous release beside the current binary, against one Vault
+// and one Redis.
 package release

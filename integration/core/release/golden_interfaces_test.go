@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/goccy/go-yaml"
+
 	"signet/clients"
 	"signet/config"
 	"signet/integration/harness"
@@ -201,4 +203,12 @@ func mapping(v any) map[string]any {
 func list(v any) []any {
 	items, _ := v.([]any)
 	return items
+}
+
+func parseYAML(t *testing.T, text string) (doc map[string]any) {
+	t.Helper()
+	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
+		t.Fatal(err)
+	}
+	return doc
 }

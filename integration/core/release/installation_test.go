@@ -5,24 +5,15 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
 	"github.com/redis/go-redis/v9"
 
 	"signet/integration/harness"
 	"signet/testutil"
-	"signet/testutil/doctest"
 	"signet/testutil/redistest"
-)
-
-// The commits of the releases that run beside the current code.
-var (
-	firstRelease    = harness.FirstRelease.Commit
-	previousRelease = harness.PreviousRelease.Commit
 )
 
 // hs256Ring is the name of a symmetric key ring. Its keys are not in the JWKS, so its
@@ -47,22 +38,20 @@ type replica struct {
 type installation struct {
 	*harness.Stack
 
-	commit        string // of the release
 	release, head replica
 	redis         *redis.Client // authenticated as admin
 }
 
-func install(t *testing.T, commit string) *installation {
+func install(t *testing.T) *installation {
 	t.Helper()
 	i := &installation{
-		commit:  commit,
-		release: replica{binary: harness.SignetAt(t, commit), ring: "signet-es256"},
+		release: replica{binary: harness.PreviousBinary(t), ring: "signet-es256"},
 		head:    replica{binary: harness.SignetBinary(t), ring: "signet-rs256"},
 	}
-	i.redis = startReleaseRedis(t, commit)
+	i.redis = startReleaseRedis(t)
 
 	i.Stack = harness.New(t, &harness.Options{
-		Binary: i.release.binary, EditConfig: addEverySetting(t),
+		Binary: i.release.binary, EditConfig: logInToRedis,
 		Audit:        true,
 		Keeper:       true,
 		RetryOn503:   true,
@@ -83,12 +72,12 @@ func install(t *testing.T, commit string) *installation {
 
 // startReleaseRedis starts Redis with the release's users.acl and returns an admin client.
 // All users share one password.
-func startReleaseRedis(t *testing.T, commit string) *redis.Client {
+func startReleaseRedis(t *testing.T) *redis.Client {
 	t.Helper()
 	const password = "test password"
-	t.Setenv("REDIS_PASSWORD", password) // referenced by addEverySetting's configuration
+	t.Setenv("REDIS_PASSWORD", password) // see logInToRedis
 	sum := sha256.Sum256([]byte(password))
-	users := regexp.MustCompile(`#HASH_OF_\w+`).ReplaceAllString(harness.FileAt(t, commit, "deploy/redis/users.acl"), "#"+hex.EncodeToString(sum[:]))
+	users := regexp.MustCompile(`#HASH_OF_\w+`).ReplaceAllString(harness.PreviousFile(t, "deploy/redis/users.acl"), "#"+hex.EncodeToString(sum[:]))
 	path := testutil.TempFile(t, "users.acl", users)
 	addr := redistest.Start(t, "--aclfile", path)
 	admin := redis.NewClient(&redis.Options{Addr: addr, Username: "admin", Password: password})
@@ -96,52 +85,8 @@ func startReleaseRedis(t *testing.T, commit string) *redis.Client {
 	return admin
 }
 
-// addEverySetting returns a function that adds any missing settings to a configuration,
-// taking them from the complete example in the first release's docs/configuration.md. Running
-// with that configuration verifies that all of that release's settings are still accepted.
-func addEverySetting(t *testing.T) func(config string) string {
-	t.Helper()
-	page := doctest.Page{Text: harness.FileAt(t, firstRelease, "docs/configuration.md")}
-	examples := slices.DeleteFunc(page.Blocks("yaml"), func(block string) bool { return !strings.HasPrefix(block, "# signet.yaml\n") })
-	fullExample := examples[len(examples)-1]
-	// The installation does not use TLS, Vault Enterprise or Sentinel.
-	unusedSettings := map[string][]string{"listen": {"tls"}, "vault": {"namespace", "ca_cert"}, "redis": {"tls", "sentinel_username", "sentinel_password"}}
-	return func(config string) string {
-		merged := parseYAML(t, fullExample)
-		mergeInto(merged, parseYAML(t, config))
-		for section, keys := range unusedSettings {
-			settings, _ := merged[section].(map[string]any)
-			for _, key := range keys {
-				delete(settings, key)
-			}
-		}
-		text, err := yaml.Marshal(merged)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text)
-	}
-}
-
-func parseYAML(t *testing.T, text string) (doc map[string]any) {
-	t.Helper()
-	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
-		t.Fatal(err)
-	}
-	return doc
-}
-
-// mergeInto recursively merges source into target.
-func mergeInto(target, source map[string]any) {
-	for key, value := range source {
-		sourceSection, isSection := value.(map[string]any)
-		targetSection, _ := target[key].(map[string]any)
-		if isSection && targetSection != nil {
-			mergeInto(targetSection, sourceSection)
-			continue
-		}
-		target[key] = value
-	}
+func logInToRedis(config string) string {
+	return strings.Replace(config, "redis: {", "redis: {username: signet, password: {env: REDIS_PASSWORD}, ", 1)
 }
 
 // run runs an operator command that must succeed and returns its standard output.

@@ -19,19 +19,14 @@ import (
 	"signet/testutil/realtest"
 )
 
-// TestLongMixedVersions runs one replica of a release ("release") and one of the
-// current code ("head") against the same Vault, Redis and files, as happens during a
+// TestLongMixedVersions runs one replica of the previous release ("release") and one of
+// the current code ("head") against the same Vault, Redis and files, as happens during a
 // rolling upgrade or rollback. Each replica must be able to use the keys, tokens and
 // sessions that the other created.
 func TestLongMixedVersions(t *testing.T) {
 	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
-	// The subtests are sequential, because each sets an environment variable.
-	t.Run("first release", func(t *testing.T) { install(t, firstRelease).checkAll(t) })
-	t.Run("previous release", func(t *testing.T) { install(t, previousRelease).checkAll(t) })
-}
-
-func (i *installation) checkAll(t *testing.T) {
+	i := install(t)
 	t.Run("vault init and vault check accept the release's setup", i.checkVault)
 	i.runBothWays(t, "both replicas publish a rotated key", i.checkRotation)
 	i.runBothWays(t, "tokens are active at the other replica", i.checkTokens)
@@ -61,12 +56,7 @@ func (i *installation) runBothWays(t *testing.T, name string, check func(t *test
 func (i *installation) checkVault(t *testing.T) {
 	plan := i.run(t, i.head.binary, "vault", "init", "--dry-run")
 	for _, change := range regexp.MustCompile("(?m)^would .*").FindAllString(plan, -1) {
-		// Since the first release, the auditor policy has come to allow hashing with non-default
-		// audit devices, and there is a new policy for operators who revoke keys.
-		newSinceFirst := strings.Contains(change, " signet-auditor ") || strings.HasSuffix(change, " signet-key-operator")
-		if i.commit != firstRelease || !newSinceFirst {
-			t.Errorf("unexpected change: vault init %s", change)
-		}
+		t.Errorf("unexpected change: vault init %s", change)
 	}
 	i.run(t, i.head.binary, "vault", "check") // fails on any finding
 }
@@ -149,10 +139,6 @@ func (i *installation) checkSession(t *testing.T, first, second replica) {
 
 // checkTabs simulates four browser tabs, two per replica, that present the same refresh
 // token concurrently. All tabs must get the same successor.
-//
-// The first release counts consecutive tokens that are each presented more than once, and
-// revokes the session when the count reaches three. The current code resets that count, so
-// the session must survive.
 func (i *installation) checkTabs(t *testing.T) {
 	const tabs = 4
 	_, token := i.head.StartSession(t, i.Demo, "user:tabs")

@@ -1,4 +1,3 @@
-// Package upgrade runs the session script of every release alongside the current one, and upgrades
-// and rolls back an audit host. It reads the releases from the Git history, so `make test-all` runs
-// it and `make test` does not.
+// Package upgrade upgrades an audit host from the previous release, and rolls it back. It builds
+// that release from the Git history, so `make test-all` runs it and `make test` does not.
 package upgrade
