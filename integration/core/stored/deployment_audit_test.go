@@ -145,7 +145,7 @@ func (s *site) checkFingerprint(t *testing.T) {
 		want = "not recorded"
 	}
 	s.run(t, 0, s.auditArgs("report", recordsFile, "--out", "report.html")...)
-	if !bytes.Contains(s.read(t, "report.html"), []byte(want)) {
+	if !bytes.Contains(s.read(t, "report.html"), []byte(" to "+want)) {
 		t.Errorf("the report does not give the fingerprint as %q", want)
 	}
 }

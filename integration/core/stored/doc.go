@@ -10,7 +10,7 @@
 //	0.1.0   counts retries in a session, and has the first policies
 //	0.2.0   repeats an outcome record if the disk fills up, as it did in this recording
 //	0.3.0   does too, and is the last whose sessions have a random parent
-//	0.4.0   is the last that records no key derivations
+//	0.4.0   is the last that records no key derivations, such as that of a start that failed
 //	0.7.0   is the last with the policies in vaultkeys/vaultspec/templates/released
 //	0.9.0   has the current policies, but sends no heads
 //	0.13.0  is the last whose records only anchors protect

@@ -1,6 +1,6 @@
 clients:
   - id: demo
-    secrets: ["sha256:Zue3gLotA-uVeW9e9ZQMLfZZ21SPVAXexgZm6hRfV3U"]
+    secrets: ["sha256:3trXouULVUVdcykTK_8OyZ30YJKrdlggsTm54F7MQKQ"]
     grants: [client_credentials, refresh_token, issue]
     subjects: ["*", "user:*"]
     audiences: ["https://api.example.com", "https://billing.example.com"]
@@ -9,7 +9,7 @@ clients:
     introspect: true
     sessions: all
   - id: other
-    secrets: ["sha256:hifd3yLEP2cUotDrL1ALhGdTtVrcpi4RtGBtkmxjt_8"]
+    secrets: ["sha256:jg1Fc137kpmNB_nzhct56cKWyGp9styMpczkJu_LfOU"]
     grants: [refresh_token, issue]
     subjects: ["*", "user:*"]
     audiences: ["https://api.example.com", "https://billing.example.com"]
