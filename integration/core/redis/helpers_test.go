@@ -37,8 +37,8 @@ func readWithPasswords(t *testing.T, name string) string {
 // These are the directories that hold a users.acl and a sentinel.conf.
 const (
 	currentFiles = "../../../deploy/redis"
-	// releasedFiles has unchanged copies of the files of 0.21.0. Installations keep their
-	// files when they upgrade, so Signet must not need any other permission.
+	// releasedFiles has unchanged copies of the previous release's files. Installations keep
+	// theirs when they upgrade, so Signet must not need any other permission.
 	releasedFiles = "testdata/released"
 )
 
