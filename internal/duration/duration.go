@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"signet/internal/humanize"
 )
 
 const day = 24 * time.Hour
@@ -62,16 +60,16 @@ func Format(d time.Duration) string {
 var units = []struct {
 	size time.Duration
 	name string
-}{{day, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}, {time.Second, "second"}}
+}{{day, "d"}, {time.Hour, "h"}, {time.Minute, "m"}, {time.Second, "s"}}
 
-// Short approximates d for a terminal, using its largest nonzero unit and the next smaller
+// Short approximates an age or a wait, using its largest nonzero unit and the next smaller
 // one, as in 12d3h or 1h30m. It rounds down, and omits the smaller unit if its value is zero.
 func Short(d time.Duration) string {
 	text := ""
 	for _, unit := range units {
 		started := text != ""
 		if n := d / unit.size; n != 0 {
-			text += fmt.Sprintf("%d%c", n, unit.name[0])
+			text += fmt.Sprintf("%d%s", n, unit.name)
 		}
 		if started {
 			break
@@ -79,16 +77,4 @@ func Short(d time.Duration) string {
 		d %= unit.size
 	}
 	return cmp.Or(text, "0s")
-}
-
-// Words approximates d for a web page, in the largest unit that it holds twice: "47 hours",
-// not "2 days". It rounds to the nearest, so that 3h59m is not announced as "3 hours".
-func Words(d time.Duration) string {
-	unit := units[0]
-	for _, unit = range units {
-		if d >= 2*unit.size {
-			break
-		}
-	}
-	return humanize.Plural(int(max(0, d).Round(unit.size)/unit.size), unit.name, unit.name+"s")
 }

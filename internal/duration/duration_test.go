@@ -67,24 +67,24 @@ func FuzzParse(f *testing.F) {
 
 func TestFormats(t *testing.T) {
 	t.Parallel()
-	type formats struct{ exact, short, words string }
+	type formats struct{ exact, short string }
 	for d, want := range map[time.Duration]formats{
-		0:                                  {"0s", "0s", "0 seconds"},
-		time.Second:                        {"1s", "1s", "1 second"},
-		1200 * time.Millisecond:            {"1.2s", "1s", "1 second"},
-		-time.Minute:                       {"-1m", "-1m", "0 seconds"},
-		90 * time.Second:                   {"1m30s", "1m30s", "90 seconds"},
-		170 * time.Second:                  {"2m50s", "2m50s", "3 minutes"},
-		10 * time.Minute:                   {"10m", "10m", "10 minutes"},
-		time.Hour + time.Second:            {"1h0m1s", "1h", "60 minutes"},
-		4*time.Hour - time.Minute:          {"3h59m", "3h59m", "4 hours"},
-		4*time.Hour + time.Minute:          {"4h1m", "4h1m", "4 hours"},
-		day + time.Minute:                  {"24h1m", "1d", "24 hours"},
-		71 * time.Hour:                     {"71h", "2d23h", "3 days"},
-		12*day + 3*time.Hour + time.Minute: {"291h1m", "12d3h", "12 days"},
-		1000 * day:                         {"24000h", "1000d", "1,000 days"},
+		0:                                  {"0s", "0s"},
+		time.Second:                        {"1s", "1s"},
+		1200 * time.Millisecond:            {"1.2s", "1s"},
+		-time.Minute:                       {"-1m", "-1m"},
+		90 * time.Second:                   {"1m30s", "1m30s"},
+		170 * time.Second:                  {"2m50s", "2m50s"},
+		10 * time.Minute:                   {"10m", "10m"},
+		time.Hour + time.Second:            {"1h0m1s", "1h"},
+		4*time.Hour - time.Minute:          {"3h59m", "3h59m"},
+		4*time.Hour + time.Minute:          {"4h1m", "4h1m"},
+		day + time.Minute:                  {"24h1m", "1d"},
+		71 * time.Hour:                     {"71h", "2d23h"},
+		12*day + 3*time.Hour + time.Minute: {"291h1m", "12d3h"},
+		1000 * day:                         {"24000h", "1000d"},
 	} {
-		if got := (formats{duration.Format(d), duration.Short(d), duration.Words(d)}); got != want {
+		if got := (formats{duration.Format(d), duration.Short(d)}); got != want {
 			t.Errorf("%v: got %+v, want %+v", d, got, want)
 		}
 	}
