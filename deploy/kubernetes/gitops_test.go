@@ -66,7 +66,8 @@ func TestIngressPaths(t *testing.T) {
 		values string
 		want   []string
 	}{
-		"default": {"{}", []string{"/"}},
+		"default":                      {"{}", []string{"/"}},
+		"values of an earlier release": {"ingress: {paths: null}", []string{"/"}},
 		"shared host": {
 			doctest.Read(t, "docs/kubernetes-reference.md").BlockWith(t, "paths:"),
 			[]string{"/tokens", "/.well-known/oauth-authorization-server/tokens"},

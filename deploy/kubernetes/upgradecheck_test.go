@@ -71,8 +71,10 @@ func TestUpgradeCheckReadsNewFiles(t *testing.T) {
 }
 
 func TestUpgradeCheckIsOptional(t *testing.T) {
-	if got := hooks(renderUpgrade(t, loadValues(t, "minimal", "upgradeCheck: {enabled: false}"))); len(got) > 0 {
-		t.Errorf("got the hooks %v, although the check is disabled", got)
+	for values, want := range map[string]bool{"upgradeCheck: {enabled: false}": false, "upgradeCheck: null": true} {
+		if got := hooks(renderUpgrade(t, loadValues(t, "minimal", values))); (len(got) > 0) != want {
+			t.Errorf("%s: got hooks %v", values, got)
+		}
 	}
 	if got := hooks(renderObjects(t, "minimal", "")); len(got) > 0 {
 		t.Errorf("`helm template` renders the hooks %v", got)
@@ -113,7 +115,7 @@ func TestHooksDoNotRequestLogs(t *testing.T) {
 func TestUpgradeCheckPodMetadata(t *testing.T) {
 	const pod = "pod: {metadata: {labels: {mesh: enabled}, annotations: {inject: always}}}\n"
 	for check, want := range map[string]struct{ mesh, annotations string }{
-		"{}": {"enabled", "linkerd.io/inject=disabled"},
+		"null": {"enabled", "linkerd.io/inject=disabled"},
 		"{podLabels: null, podAnnotations: null}":                       {"enabled", "linkerd.io/inject=disabled"},
 		"{podAnnotations: {inject: 'false'}}":                           {"enabled", "inject=false,linkerd.io/inject=disabled"},
 		"{podAnnotations: {linkerd.io/inject: enabled}}":                {"enabled", "linkerd.io/inject=enabled"},

@@ -86,7 +86,7 @@ spec:
     - host: {{ $host }}
       http:
         paths:
-          {{- range .Values.ingress.paths }}
+          {{- range .Values.ingress.paths | default (list "/") }}
           - path: {{ toYaml . }}
             pathType: Prefix
             backend: {service: {name: {{ $.Release.Name }}, port: {name: http}}}
