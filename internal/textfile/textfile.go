@@ -32,10 +32,8 @@ func Decode(data []byte) ([]byte, error) {
 	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // replaces what it cannot decode
 	err := Validate(text)
 
-	// ASCII that was appended to UTF-16 decodes as other characters: a byte that is left over
-	// as U+FFFD, and the dashes of a PEM marker as U+2D2D.
 	if utf16 := !bytes.HasSuffix(data, text); utf16 {
-		if i := bytes.IndexAny(text, "\ufffd\u2d2d"); i >= 0 {
+		if i := appendedAt(data, text); i >= 0 {
 			text, err = data[len("\xff\xfe"):], errorAfter(text[:i])
 		}
 	}
@@ -44,6 +42,18 @@ func Decode(data []byte) ([]byte, error) {
 		return bytes.ReplaceAll(text, []byte{0}, nil), err
 	}
 	return text, nil
+}
+
+// appendedAt returns an index in the line of text at which something else was appended to the
+// UTF-16 in data, or -1. Such bytes decode as other characters, which could hide a setting in a
+// comment: a byte that is left over as U+FFFD, the dashes of a PEM marker as U+2D2D or U+2D00,
+// and a final newline as part of a letter.
+func appendedAt(data, text []byte) int {
+	i := bytes.IndexAny(text, "\ufffd\u2d2d\u2d00")
+	if i < 0 && bytes.HasSuffix(data, []byte("\n")) && !bytes.HasSuffix(text, []byte("\n")) {
+		return len(text)
+	}
+	return i
 }
 
 // Validate returns an [*Error] unless data is UTF-8 as it stands, as a file must be if Signet

@@ -35,6 +35,8 @@ func TestDecode(t *testing.T) {
 		"UTF-32":                  {data: "\xff\xfe\x00\x00a\x00\x00\x00", want: "a", line: 1, inPlace: 1},
 		"UTF-16 after UTF-8":      {data: "a\nb\x00\n\x00", want: "a\nb\n", line: 2, inPlace: 2},
 		"newline after UTF-16":    {data: testutil.UTF16("a") + "\n", want: "a\n", line: 1, inPlace: 1},
+		"line after UTF-16":       {data: testutil.UTF16("a\n# end") + "\nb: 1\n", want: "a\n# end\nb: 1\n", line: 2, inPlace: 1},
+		"misaligned UTF-16":       {data: testutil.UTF16("a\n") + "\n-\x00-\x00-\x00\n", want: "a\n\n---\n", line: 2, inPlace: 1},
 		"PEM after UTF-16":        {data: testutil.UTF16("a\n") + "-----BEGIN", want: "a\n-----BEGIN", line: 2, inPlace: 1},
 	} {
 		t.Run(name, func(t *testing.T) {

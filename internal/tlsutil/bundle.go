@@ -77,7 +77,7 @@ func ParseBundle(name string, data []byte) (*Bundle, error) {
 		return nil, fmt.Errorf("no certificate in %s can be used: %s", name, strings.Join(skipped, "; "))
 	}
 
-	if strings.ContainsFunc(text, func(r rune) bool { return r < '\a' }) {
+	if strings.Contains(text, "\x30\x82") { // starts every certificate in DER, and is invalid UTF-8
 		skipped = append(skipped, "part of the file is binary, so it is skipped; "+mustBePEM)
 	}
 	if endsInBeginMarker(text) {
@@ -100,7 +100,7 @@ func errTooLarge(name string) error {
 // add adds the certificate in a block to b, or returns the reason why it cannot. Blocks of
 // other kinds, such as private keys, are not a problem.
 func (b *Bundle) add(block block) (problem string, damaged bool) {
-	const truncated = "the certificate is truncated or corrupt, or is not X.509"
+	const truncated = "the certificate is truncated or corrupt, or is not a single X.509 certificate"
 	switch {
 	case block.label == "PKCS7" || strings.HasSuffix(block.label, " CERTIFICATE"):
 		return "the " + block.label + " block is skipped; " + mustBePEM, false
