@@ -41,7 +41,7 @@ func Edit(path string, edit func(path, text string) (string, error)) error {
 
 	// An oversized file may have been cut within a character, and edit reports its size.
 	if err := textfile.Validate(original); err != nil && len(original) <= strictyaml.MaxSize {
-		return fmt.Errorf("%s was not changed: %w", path, err)
+		return fmt.Errorf("%s was not changed, because commands edit only UTF-8: %w", path, err)
 	}
 	text, err := edit(path, string(original))
 	if err != nil {

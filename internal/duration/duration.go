@@ -14,7 +14,7 @@ import (
 const day = 24 * time.Hour
 
 // Remedy says how to correct text that [Parse] rejects.
-const Remedy = "use a number and a unit, such as 30s, 5m, 24h or 90d"
+const Remedy = "use a number and a unit, such as 30s, 5m, 24h or 90d; days are whole and come first, as in 1d12h"
 
 // daysPattern captures the sign, the days, and any smaller units.
 var daysPattern = regexp.MustCompile(`^([-+]?)(\d+)d(\d.*[hms])?$`)

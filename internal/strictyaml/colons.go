@@ -10,7 +10,7 @@ import (
 
 // joinColons repairs the list items that the lexer has split at a colon. Anywhere inside braces
 // it reads [orders:read] as [{orders: read}], although a colon without a following space is part
-// of the string (YAML 1.2.2 section 7.3.3). It leaves {name:x} alone, on which existing files rely.
+// of the string (YAML 1.2.2 section 7.3.3). It leaves {name:x} alone, which can only be meant as a mapping.
 func joinColons(tokens token.Tokens) token.Tokens {
 	joined := make(token.Tokens, 0, len(tokens))
 	var brackets []token.Type // the open ones

@@ -168,7 +168,7 @@ func TestParseBundleRejectsOtherFormats(t *testing.T) {
 		pkcs12Start:                        "must be PEM",
 		encode("PKCS7", []byte("x")):       "must be PEM",
 		encode("TRUSTED CERTIFICATE", der): "must be PEM",
-		encode("CERTIFICATE", []byte("x")): "is not X.509",
+		encode("CERTIFICATE", []byte("x")): "is not a single X.509",
 		pemtest.Unusable(t):                "negative serial number",
 	} {
 		if _, err := tlsutil.ParseBundle("ca.pem", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
