@@ -40,5 +40,11 @@ func (n Name) MACKey() string { return string(n) + "-refresh" }
 // Ring returns the name of the key ring that `signet init` creates for algorithm.
 func (n Name) Ring(algorithm string) string { return string(n) + "-" + strings.ToLower(algorithm) }
 
+// RevocationMount returns the path of the deployment's own KV engine.
+func (n Name) RevocationMount() string { return string(n) + "-revocations" }
+
+// RevocationLog returns the default directory of the revocation log in Vault's API.
+func (n Name) RevocationLog() string { return n.RevocationMount() + "/data/log" }
+
 // RedisPrefix returns the prefix of every Redis key.
 func (n Name) RedisPrefix() string { return string(n) + ":" }

@@ -12,7 +12,8 @@ import (
 	"signet/vaultkeys/vaultapi"
 )
 
-// A Fake is an in-memory transit engine mounted at "transit". It is safe for concurrent use.
+// A Fake is an in-memory transit engine mounted at "transit", with a KV engine at every mount
+// named NAME-revocations. It is safe for concurrent use.
 type Fake struct {
 	// Strict enforces the signet-issuer Vault policy (issuer.hcl). A request fails with
 	// vaultapi.ErrPermissionDenied if it has a non-string parameter, or if it is a signing
@@ -27,6 +28,7 @@ type Fake struct {
 	mu          sync.Mutex // guards the fields below
 	keys        map[string]*key
 	usedRSAKeys map[*rsa.PrivateKey]bool // rsaPool keys in use by this fake
+	secrets     map[string]secret
 
 	sealed bool
 	logins uint64
@@ -230,6 +232,9 @@ func respond(data, out any) error {
 func (f *Fake) handle(op, path string, params map[string]any) (any, *rejection) {
 	if f.sealed {
 		return nil, &rejection{vaultapi.ErrSealed, 503, "Vault is sealed"}
+	}
+	if endpoint, name, ok := splitKV(path); ok {
+		return f.handleKV(op, endpoint, name, params)
 	}
 	rest, ok := strings.CutPrefix(path, "transit/")
 	if !ok {

@@ -1,0 +1,74 @@
+package revocationlog
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"signet/vaultkeys/vaultapi"
+)
+
+// Status describes this process's use of a log.
+type Status struct {
+	Confirmed   bool      // a write has succeeded
+	Err         error     // of the last request for the head
+	Queued      int       // entries that wait for Vault to return
+	DiscardedAt time.Time // when an invalid part was last discarded, if ever
+}
+
+// Status returns the current status.
+func (l *Log) Status() Status {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := Status{Confirmed: l.confirmed.Load(), Err: l.err, Queued: len(l.queued)}
+	if at := l.discardedAt.Load(); at != nil {
+		s.DiscardedAt = *at
+	}
+	return s
+}
+
+// ReportDiscarded reports that n parts of the log are invalid, and were not applied.
+func (l *Log) ReportDiscarded(ctx context.Context, n int) {
+	now := l.cfg.Now()
+	if last := l.discardedAt.Swap(&now); last == nil || now.Sub(*last) > time.Minute {
+		l.cfg.Logger.ErrorContext(ctx, "discarded entries of the revocation log that are malformed or over an hour ahead", "entries", n,
+			"remedy", "check the clocks, and look in Vault's audit log for other writers of "+l.cfg.Path)
+	}
+}
+
+// Remedy says what to do about an error from a Log. It returns "" if only waiting helps.
+func Remedy(err error) string {
+	switch {
+	case errors.Is(err, ErrUnreadable):
+		return "run `signet vault init`, which replaces the log, and then back up Redis, which has the only copy of the earlier revocations"
+	case errors.Is(err, vaultapi.ErrNotMounted), errors.Is(err, vaultapi.ErrPermissionDenied):
+		return "run `signet vault init`, which mounts the log's engine and updates the policies"
+	case errors.Is(err, errNotVersioned):
+		return "set vault.revocation_log to a path in a KV engine of version 2"
+	}
+	return ""
+}
+
+type metrics struct{ forgotten, bytes prometheus.Counter }
+
+func newMetrics(l *Log) metrics {
+	factory := promauto.With(l.cfg.Registerer)
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "signet_revocations_unconfirmed",
+		Help: "Revocations that this replica has queued until Vault accepts them.",
+	}, func() float64 { return float64(l.Status().Queued) })
+
+	return metrics{
+		forgotten: factory.NewCounter(prometheus.CounterOpts{
+			Name: "signet_revocations_forgotten_total",
+			Help: "Revocations that did not fit this replica's queue while Vault was unavailable, and are only in Redis.",
+		}),
+		bytes: factory.NewCounter(prometheus.CounterOpts{
+			Name: "signet_revocation_log_written_bytes_total",
+			Help: "Bytes that this replica has written to the revocation log in Vault.",
+		}),
+	}
+}

@@ -1,0 +1,161 @@
+package revocationlog
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	mathrand "math/rand/v2"
+	"slices"
+	"time"
+
+	"signet/internal/wait"
+	"signet/vaultkeys/vaultapi"
+)
+
+// maxKIDs keeps the head small, although anyone with write access to Redis can add kids to it.
+const maxKIDs = 2000
+
+var errTooManyKIDs = fmt.Errorf("the log already has %d revoked kids; add this one to keys.revoked_kids", maxKIDs)
+
+// updateHead reads the head, changes it and writes it back, until no other writer interferes.
+//
+// It never starts from a remembered head. A restored Vault counts versions again, so check-and-set
+// could succeed with a head from before the restore.
+func (l *Log) updateHead(ctx context.Context, change func(*segment) error) (*Head, error) {
+	const attempts = 20 // about two seconds, which also lets a standby catch up
+	for attempt, backoff := 1, 4*time.Millisecond; ; attempt, backoff = attempt+1, min(2*backoff, 250*time.Millisecond) {
+		s, err := l.load(ctx, headName)
+		if err != nil {
+			return l.publish(nil, err)
+		}
+		missing := s.version == 0
+		if len(s.Writes) == 0 {
+			l.start(s)
+		}
+
+		if err = change(s); err == nil {
+			err = l.store(ctx, headName, s)
+		}
+		conflict := errors.Is(err, vaultapi.ErrBadRequest) || errors.Is(err, vaultapi.ErrConflict)
+		if conflict && attempt < attempts && wait.Sleep(ctx, mathrand.N(backoff)) { //nolint:gosec // G404: not security-sensitive
+			continue
+		}
+
+		if conflict && missing { // a deleted secret keeps its version
+			err = fmt.Errorf("%w: %s/%s can be neither read nor created: %w", ErrUnreadable, l.cfg.Path, headName, err)
+		}
+		if err == nil {
+			defer l.confirmed.Store(true) // after the head is published
+		}
+		return l.publish(s, err)
+	}
+}
+
+// start makes s the head of a new, empty log.
+func (l *Log) start(s *segment) {
+	s.Format, s.Log, s.Writes = formatVersion, newTag(), []write{l.newWrite(nil)}
+}
+
+func newTag() string { return rand.Text()[:10] }
+
+func (l *Log) newWrite(entries []Entry) write {
+	_, latest := l.clocks()
+	return write{Tag: newTag(), At: latest.UnixMilli(), Entries: entries}
+}
+
+// add adds a group's kids and times, and the given entries, to the head.
+func (l *Log) add(ctx context.Context, head *segment, group []*request, entries []Entry) error {
+	for _, r := range group {
+		head.LogoutAll = max(head.LogoutAll, r.LogoutAll.UnixMilli())
+		for _, kid := range r.KIDs {
+			if len(head.KIDs) < maxKIDs && !slices.Contains(head.KIDs, kid) {
+				head.KIDs = append(head.KIDs, kid)
+			}
+		}
+	}
+
+	earliest, _ := l.clocks()
+	head.eraseExpired(earliest)
+	entries = head.withoutKnown(entries)
+	if len(entries) == 0 {
+		return nil
+	}
+
+	if head.size() >= l.cfg.SegmentSize {
+		if err := l.seal(ctx, head); err != nil {
+			return err
+		}
+	}
+	head.Writes = append(head.Writes, l.newWrite(entries))
+	return nil
+}
+
+// withoutKnown returns the entries that s lacks, each once. Retries and replayed logout tokens
+// therefore take no room.
+func (s *segment) withoutKnown(entries []Entry) (unknown []Entry) {
+	known := map[entryID]bool{}
+	for _, w := range s.Writes {
+		for _, e := range w.Entries {
+			known[e.id()] = true
+		}
+	}
+	for _, e := range entries {
+		if !known[e.id()] {
+			known[e.id()] = true
+			unknown = append(unknown, e)
+		}
+	}
+	return unknown
+}
+
+// seal copies a full head to its slot, and makes it the next, empty head. A full head gains no
+// writes, so writers that race here copy the same entries.
+func (l *Log) seal(ctx context.Context, head *segment) error {
+	name := l.slotName(head.Number)
+	slot, err := l.load(ctx, name)
+	if err != nil && !errors.Is(err, ErrUnreadable) {
+		return err
+	}
+	if slot.Log != head.Log || slot.Number < head.Number {
+		full := &segment{Format: formatVersion, Log: head.Log, Number: head.Number, Writes: head.Writes, version: slot.version}
+		if err := l.store(ctx, name, full); err != nil {
+			return l.explainSlot(err, name, slot)
+		}
+	}
+
+	head.Number, head.Writes = head.Number+1, nil
+	if head.Number-head.First < l.cfg.Slots {
+		return nil
+	}
+	return l.dropOldest(ctx, head)
+}
+
+// explainSlot adds [ErrUnreadable] to an error that a deleted secret would cause.
+func (l *Log) explainSlot(err error, name string, slot *segment) error {
+	if slot.version == 0 && errors.Is(err, vaultapi.ErrBadRequest) {
+		return fmt.Errorf("%w: %s/%s can be neither read nor created: %w", ErrUnreadable, l.cfg.Path, name, err)
+	}
+	return err
+}
+
+// dropOldest removes the oldest segment from the log, and records its unexpired entries as lost.
+func (l *Log) dropOldest(ctx context.Context, head *segment) error {
+	oldest, err := l.loadFull(ctx, head, head.First)
+	if err != nil {
+		// Other writers may have reused the slot since the head was read.
+		return fmt.Errorf("%w: %w", vaultapi.ErrConflict, err)
+	}
+
+	earliest, latest := l.clocks()
+	oldest.eraseExpired(earliest)
+	for i, w := range oldest.Writes {
+		for _, e := range w.Entries {
+			head.Loss.Last = oldest.position(i)
+			head.Loss.At = max(head.Loss.At, min(w.At, latest.UnixMilli()), e.At)
+			head.Loss.Expires = max(head.Loss.Expires, e.expires)
+		}
+	}
+	head.First++
+	return nil
+}
