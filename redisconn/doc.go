@@ -18,8 +18,8 @@
 //
 // # Running commands
 //
-// [ReplicatedWriter] in replicated.go runs a script and waits for Redis's replicas to acknowledge
-// it. errors.go classifies errors and suggests remedies, and memory.go measures how full Redis is.
+// errors.go classifies errors and suggests remedies, memory.go measures how full Redis is, and
+// identity.go reads what tells whether a server may have lost data.
 // Package redisconn/redispipe lets concurrent callers share round trips.
 //
 // # Checking settings

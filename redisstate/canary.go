@@ -21,7 +21,7 @@ import (
 // Reads would not be enough, because a Redis server that is out of memory or has been
 // demoted to a replica still serves reads while logins fail.
 type Canary struct {
-	writer redisconn.ReplicatedWriter
+	client redis.UniversalClient
 	key    string
 	fault  atomic.Value // holds the string that Fault returns
 	full   atomic.Bool
@@ -33,10 +33,10 @@ var canaryScript = redis.NewScript(`return redis.call('SET', KEYS[1], '1', 'PX',
 func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 	// Use the denylist's key prefix, which existing Redis ACLs already allow. The key cannot
 	// collide with a denylist entry, because token IDs never contain a colon.
-	c := &Canary{writer: s.Denied.durable, key: s.Denied.key("canary:" + rand.Text())}
+	c := &Canary{client: s.client, key: s.Denied.key("canary:" + rand.Text())}
 	promauto.With(metrics).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "signet_redis_up",
-		Help: "1 if Redis accepted the last test write and enough Redis replicas acknowledged it, 0 otherwise.",
+		Help: "1 if Redis accepted the last test write, 0 otherwise.",
 	}, func() float64 {
 		if c.Fault() != "" {
 			return 0
@@ -51,7 +51,7 @@ func (s *State) Canary(metrics prometheus.Registerer) *Canary {
 func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.Logger) error {
 	outage := wait.Outage{FailureMessage: "Redis test write failed", RecoveryMessage: "Redis is accepting writes again"}
 	for {
-		err := c.writer.Run(ctx, canaryScript, []string{c.key}).Err()
+		err := canaryScript.Run(ctx, c.client, []string{c.key}).Err()
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // shutting down
 		}

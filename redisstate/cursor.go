@@ -2,192 +2,137 @@ package redisstate
 
 import (
 	"context"
-	"crypto/rand"
-	"slices"
-	"strings"
+	"encoding/json"
+	"errors"
+	"strconv"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"signet/redisconn"
+	"signet/vaultkeys/revocationlog"
 )
 
-// A cursor is a number in Redis that tells a [Restorer] which revocations one primary has.
-//
-// The restorer repeats a batch of revocations and then advances the cursor, in one pipeline
-// and thus on one server. Redis replicates and saves writes in order, so whatever takes the
-// data back in time takes the cursor back at least as far. Each script has one key, so the
-// same method works in a cluster.
+// A cursor is a JSON value in Redis that says which revocations one primary has. It has no TTL.
+// Times are in Unix milliseconds.
 type cursor struct {
-	key      string
-	position int64 // as last seen in Redis; 0 if the key was missing
-	// highest is the last position sent. Positions are never reused, because data that was
-	// lost can return, as when a second backup is restored.
-	highest int64
-	current bool               // the latest Sync has read the position
-	entries []*savedRevocation // the primary's revocations, newest first
+	// Position is the last write of the log that was applied. It is zero after evictions.
+	Position revocationlog.Position `json:"position"`
+	Server   string                 `json:"server"`            // the identity of the server that it was written to
+	Evicted  int64                  `json:"evicted,omitempty"` // that server's count of evictions then
+
+	Lost      int64 `json:"lost,omitempty"` // see Guard.Lost
+	LogoutAll int64 `json:"logout_all,omitempty"`
 }
 
-const (
-	// repeatBatch keeps a pipeline from occupying Redis for more than a few milliseconds.
-	repeatBatch = 250
-	// maxTimeAhead is how far a valid revoked-before time can be ahead of the Redis clock.
-	// The refresh package's scripts have the same limit.
-	maxTimeAhead = time.Hour
-	// expiryMargin is how much sooner than its entry a key may expire without counting as
-	// lost. The two lifetimes start a round trip apart and run on different clocks.
-	expiryMargin = 5 * time.Second
-)
+// cursorPrefix follows the denylist's prefix, which the Redis ACL allows. No jti has a colon.
+const cursorPrefix = "jti:log:"
 
-// cursorScript lets a cursor expire after a day, because every restart leaves one behind. If
-// a cursor expires while in use, the restorer merely checks all its revocations again.
-var cursorScript = redis.NewScript(SetEvenIfFull + `
--- KEYS[1]: the cursor. ARGV, if given: the expected position and the new one.
--- Returns the position that it found, and the time in seconds.
-local now = tonumber(redis.call('TIME')[1])
-local position = tonumber(redis.call('GET', KEYS[1]) or 0) or 0
-if ARGV[1] and position == tonumber(ARGV[1]) then setevenfull(ARGV[2], 'EX', 86400) end
-return {position, now}`)
-
-// newCursor returns a cursor in the same cluster slot as the given key. Like the canary, it
-// uses the denylist's prefix, which existing Redis ACLs allow.
-func (r *Restorer) newCursor(neighbor string) *cursor {
-	if !strings.Contains(neighbor, "{") {
-		neighbor = "{" + neighbor + "}"
-	}
-	return &cursor{key: DenylistKey(r.prefix, "cursor:"+rand.Text()+":"+neighbor)}
+// A probe is the state of a primary at one moment.
+type probe struct {
+	info   redisconn.ServerInfo
+	key    string // of the cursor
+	text   string // the key's value, or "" if it has none
+	cursor cursor
 }
 
-// primaryFor returns a client that sends a whole pipeline to the server that holds key.
-func (r *Restorer) primaryFor(ctx context.Context, key string) (redis.Cmdable, error) {
-	if cluster, ok := r.client.(*redis.ClusterClient); ok {
-		return cluster.MasterForKey(ctx, key)
+var errNoSlot = errors.New("the primary has no slot for its cursor")
+
+// probe reads a primary's identity and its cursor. In a cluster, the cursor has the first of a
+// fixed series of keys that the primary serves, so that all replicas use the same one.
+func (g *Guard) probe(ctx context.Context, s *server) (p probe, err error) {
+	client := s.state().client
+	if p.info, err = redisconn.ReadServerInfo(ctx, client); err != nil {
+		return probe{}, err
 	}
-	return r.client, nil
-}
+	s.identify(p.info)
 
-// assignCursors distributes the entries among one cursor per primary. It starts from scratch
-// each time, because a cluster's slots can move.
-func (r *Restorer) assignCursors(ctx context.Context) map[redis.Cmdable]*cursor {
-	previous := map[redis.Cmdable]*cursor{}
-	for _, c := range r.cursors {
-		clear(c.entries)
-		c.entries, c.current = c.entries[:0], false
-		if primary, err := r.primaryFor(ctx, c.key); err == nil {
-			previous[primary] = c
-		}
-	}
-
-	r.cursors = nil
-	assigned := map[redis.Cmdable]*cursor{}
-	for _, e := range slices.Backward(r.entries) {
-		primary, err := r.primaryFor(ctx, e.key)
-		if err != nil {
-			e.cursor = nil
-			continue
-		}
-
-		c := assigned[primary]
-		if c == nil {
-			c = previous[primary]
-			if c == nil {
-				c = r.newCursor(e.key)
-			}
-			assigned[primary] = c
-			r.cursors = append(r.cursors, c)
-		}
-
-		if e.cursor != c {
-			e.cursor = nil
-		}
-		c.entries = append(c.entries, e)
-	}
-	return assigned
-}
-
-// syncPrimary repeats the revocations that c does not vouch for, and returns how many of them
-// the primary had lost.
-func (r *Restorer) syncPrimary(ctx context.Context, primary redis.Cmdable, c *cursor) (restored int) {
-	reply, err := cursorScript.Run(ctx, primary, []string{c.key}).Int64Slice()
-	if _, migrating := redis.IsAskError(err); migrating {
-		// A migration can stall, so start again in the slot of another entry.
-		c.highest++
-		c.key = r.newCursor(c.entries[c.highest%int64(len(c.entries))].key).key
-	}
-	if len(reply) != 2 {
-		return 0
-	}
-	c.position, c.current = reply[0], true
-
-	// Forget a time from a clock that was ahead. Otherwise it would become valid as time
-	// passes, and restoring it would end the logins since. If only the Redis clock disagrees
-	// with a time, that clock may be behind.
-	latestValid := max(reply[1]*1000, r.now().UnixMilli()) + maxTimeAhead.Milliseconds()
-	var pending []*savedRevocation
-	for _, e := range c.entries {
-		switch {
-		case e.at > latestValid:
-			e.expiry = 0
-			r.forgotten.Inc()
-		case e.cursor == nil, e.position > c.position:
-			e.cursor = nil
-			pending = append(pending, e)
-		}
-	}
-
-	for batch := range slices.Chunk(pending, repeatBatch) {
-		restored += r.repeat(ctx, primary, c, batch)
-		if !c.current {
+	const keysForAllSlots = 110_000 // the numbers below this hash to all 16,384 slots
+	for i := range keysForAllSlots {
+		p.key = g.prefix + cursorPrefix + "{" + strconv.Itoa(i) + "}"
+		owner := g.owner(ctx, p.key)
+		if owner == nil {
 			break
 		}
-	}
-	return restored
-}
-
-// repeat repeats a batch of revocations and advances the cursor, or else clears c.current. It
-// returns how many of the revocations the primary had lost.
-func (r *Restorer) repeat(ctx context.Context, primary redis.Cmdable, c *cursor, batch []*savedRevocation) (restored int) {
-	now := r.uptime()
-	pipe := primary.Pipeline()
-	cmds := make([]*redis.Cmd, len(batch))
-	loaded := map[*redis.Script]bool{}
-	for i, e := range batch {
-		kind := &e.sink.kind
-		eval := kind.Script.EvalSha
-		if !loaded[kind.Script] { // a pipeline cannot fall back to EVAL
-			eval, loaded[kind.Script] = kind.Script.Eval, true
-		}
-		ttl := max(time.Millisecond, e.expiry-now)
-		cmds[i] = eval(ctx, pipe, []string{e.key}, append([]any{ttl.Milliseconds(), e.at}, kind.Args...)...)
-	}
-
-	c.highest++
-	advance := cursorScript.Eval(ctx, pipe, []string{c.key}, c.position, c.highest)
-	_, _ = pipe.Exec(ctx) // errors are checked per command
-	found, _ := advance.Int64Slice()
-	c.current = len(found) == 2 && found[0] == c.position
-	c.position = c.highest
-
-	finishing := c.current // false after a failure, since each further call might take a timeout
-	for i, e := range batch {
-		result, err := cmds[i].Int()
-		if result == 1 && e.expiry-now > expiryMargin {
-			e.sink.restored.Inc()
-			restored++
-		}
-		finish := e.sink.kind.Finish
-		if finish != nil && (result == 1 || err != nil) { // only the response may have been lost
-			e.unfinished = true
-		}
-
-		if !c.current || err != nil || result < 0 {
+		if owner != s {
 			continue
 		}
-		if e.unfinished && finishing {
-			finishing = finish(ctx, e.key, e.at) == nil
-			e.unfinished = !finishing
+
+		p.text, err = client.Get(ctx, p.key).Result()
+		if isRedirect(err) { // the slot is migrating, or has migrated
+			continue
 		}
-		if !e.unfinished {
-			e.cursor, e.position = c, c.position
+		if err != nil && !errors.Is(err, redis.Nil) && !redis.HasErrorPrefix(err, "WRONGTYPE") {
+			return probe{}, err
+		}
+		p.cursor = g.parseCursor(ctx, p.text)
+		return p, nil
+	}
+	return probe{}, errNoSlot
+}
+
+func isRedirect(err error) bool {
+	_, moved := redis.IsMovedError(err)
+	_, migrating := redis.IsAskError(err)
+	return moved || migrating
+}
+
+// parseCursor returns the zero cursor for a malformed text, so that the whole log is replayed. It
+// discards times that would block logins.
+func (g *Guard) parseCursor(ctx context.Context, text string) (c cursor) {
+	if json.Unmarshal([]byte(text), &c) != nil {
+		return cursor{}
+	}
+	latestValid := time.Now().Add(revocationlog.MaxTimeAhead + g.cfg.ClockSkew).UnixMilli()
+	for _, at := range []*int64{&c.Lost, &c.LogoutAll} {
+		if *at > latestValid {
+			*at = 0
+			g.cfg.Log.ReportDiscarded(ctx, 1)
 		}
 	}
-	return restored
+	return c
+}
+
+var cursorScript = redis.NewScript(SetEvenIfFull + `
+-- Replaces a cursor, unless it or the server has changed. Returns 1 if it did.
+-- KEYS[1]: the cursor. ARGV: its expected value, its new value, and the expected run ID.
+local stored = redis.pcall('GET', KEYS[1])
+if type(stored) ~= 'string' then stored = '' end
+if stored ~= ARGV[1] then return 0 end
+if ARGV[3] ~= '' then
+  local info = redis.pcall('INFO', 'server')
+  local id = type(info) == 'string' and string.match(info, 'run_id:(%w+)')
+  if id and id ~= ARGV[3] then return 0 end
+end
+setevenfull(ARGV[2])
+return 1`)
+
+var errCursorChanged = errors.New("the cursor changed during the catch-up")
+
+// writeCursor replaces the cursor that p found.
+func (g *Guard) writeCursor(ctx context.Context, s *server, p probe, c cursor) error {
+	text, err := json.Marshal(c)
+	if err != nil || string(text) == p.text {
+		return err
+	}
+	written, err := cursorScript.Run(ctx, s.state().client, []string{p.key}, p.text, text, p.info.RunID).Bool()
+	if isRedirect(err) || (err == nil && !written) {
+		return errCursorChanged
+	}
+	return err
+}
+
+// remember notes the cursor that s has, and makes its times take effect.
+func (g *Guard) remember(s *server, key string, c cursor) {
+	s.update(func(state *serverState) { state.key, state.cursor, state.heir = key, c, false })
+	if c.Lost != 0 {
+		g.anyLost.Store(true)
+	}
+	g.raiseLogoutAll(c.LogoutAll)
+}
+
+func (g *Guard) raiseLogoutAll(at int64) {
+	for old := g.logoutAll.Load(); old < at && !g.logoutAll.CompareAndSwap(old, at); {
+		old = g.logoutAll.Load()
+	}
 }

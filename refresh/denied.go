@@ -2,6 +2,7 @@ package refresh
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -16,6 +17,9 @@ type AccessToken struct {
 	Subject  string
 	ClientID string    // the token's client, which may differ from the session's
 	IssuedAt time.Time // ignored if ClientID is the session's client
+	// Login is the [Login.Reference] of a token that came from an identity provider's token, and has
+	// no session.
+	Login string
 }
 
 // Denied reports whether an access token has been revoked. On error, the caller must not
@@ -25,7 +29,8 @@ type AccessToken struct {
 // token with a session is denied if the session's record is missing, corrupt, revoked or
 // expired, or if a revoked-before time covers the session. A token without a session is
 // denied if it was issued no later than its subject's or client's revoked-before time,
-// allowing for clock skew.
+// allowing for clock skew. A user's token is also denied if it precedes the logout of all users,
+// or its login has ended at the identity provider.
 //
 // A client can obtain a token for another client's session through token exchange (RFC
 // 8693). Such a token is also subject to the exchanging client's revoked-before time.
@@ -37,7 +42,8 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 	}
 	start := s.cfg.Now()
 	pipe := s.cfg.Redis.Pipeline()
-	listed := pipe.Exists(ctx, redisstate.DenylistKey(s.cfg.Prefix, t.ID))
+	key := redisstate.DenylistKey(s.cfg.Prefix, t.ID)
+	listed := pipe.Exists(ctx, key)
 	evaluate := s.queueStatusReads(ctx, pipe, t)
 
 	// A gateway may verify a token for every request, so all reads share one round trip. A
@@ -53,7 +59,7 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 	if err != nil {
 		return false, unavailable("checking the denylist", err)
 	}
-	if listed.Val() > 0 {
+	if listed.Val() > 0 || s.coversIssuedAt(s.cfg.Guard.Lost(ctx, key), t.IssuedAt) {
 		return true, nil
 	}
 
@@ -75,14 +81,21 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 func (s *Store) queueStatusReads(ctx context.Context, pipe redis.Pipeliner, t AccessToken) func() (denied bool, err error) {
 	owner := Owner{Subject: t.Subject, ClientID: t.ClientID}
 	keys := s.keyspace.revokedBeforeKeys(owner)
-	readTimes := queueRevokedBeforeReads(ctx, pipe, keys)
 	if t.SID == "" {
+		signedAt, logoutKeys := s.keyspace.parseReference(t.Login)
+		readTimes := s.queueRevokedBeforeReads(ctx, pipe, slices.Concat(keys, logoutKeys))
 		return func() (bool, error) {
 			times, err := readTimes()
-			return s.coversIssuedAt(latestOf(times, keys), t.IssuedAt), err
+			revokedBefore := latestOf(times, keys)
+			if t.Subject != t.ClientID {
+				revokedBefore = max(revokedBefore, s.cfg.Guard.LogoutAll())
+			}
+			loggedOut := t.Login != "" && signedAt <= latestOf(times, logoutKeys)
+			return loggedOut || s.coversIssuedAt(revokedBefore, t.IssuedAt), err
 		}
 	}
 
+	readTimes := s.queueRevokedBeforeReads(ctx, pipe, keys)
 	readRecords := s.queueRecords(ctx, pipe, []string{t.SID})
 	return func() (bool, error) {
 		times, err := readTimes()

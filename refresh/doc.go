@@ -15,7 +15,7 @@
 //	revoking all of a user or client   [Store.RevokeAll], then revokedbefore.go
 //	an identity provider's logouts     login.go
 //	an access token's status           [Store.Denied] in denied.go
-//	revocations that Redis has lost    repeat.go
+//	revocations in Vault's log         logged.go
 //	causes, events and metrics         events.go
 //
 // Each .lua file is a script that Redis runs atomically, and its first lines describe it.
@@ -50,8 +50,7 @@
 //	g = p, duplicate of the same attempt  reissue token n
 //	p ≤ g < n, within refresh.grace       reissue token n
 //	g < n otherwise                       reuse: revoke the session and its access tokens
-//	g ≤ n + 2                             a failover lost writes: continue from g
-//	g > n + 2                             revoke, unless refresh.accept_rollback_until applies
+//	g > n                                 Redis has lost writes: continue from g
 //
 // A client that is configured with its own grace period of more than 30 s is allowed to retry
 // long after the original refresh. For such clients, the following rules replace the
@@ -67,7 +66,7 @@
 // # Redis commands and keys
 //
 // The Redis user needs EVAL, EVALSHA, EXISTS, GET, SET, TIME, ZADD, ZRANGE, ZRANDMEMBER, ZREM,
-// PTTL, PEXPIRE and PEXPIREAT, plus WAIT if ReplicasAck is set, ASKING in a cluster and ZCOUNT
+// PTTL, PEXPIRE and PEXPIREAT, plus ASKING in a cluster and ZCOUNT
 // for [Store.CountStarted]. The keys, under Config.Prefix, are s:* (sessions), u:* and c:*
 // (indexes by subject and client), and nu:*, nc:* and np:* (revoked-before times).
 // [Store.Denied] also reads the denylist.

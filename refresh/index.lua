@@ -1,7 +1,8 @@
 -- Adds a session to an index and determines the session's start and expiry times, in ms.
 -- KEYS[1]: the index.
 -- KEYS[2..]: keys that hold revoked-before times. The session starts after all of these times.
--- ARGV: sid, absolute lifetime, maximum expiry, and earliest start (0 means the current time).
+-- ARGV: sid, absolute lifetime, maximum expiry, earliest start (0 means the current time), and
+-- optionally the time of the last logout of all users, which the start follows too.
 -- Returns the start, the expiry, and a random sample of the other entries with their scores.
 -- The caller uses the sample to prune the index.
 local clock = redis.call('TIME')
@@ -9,6 +10,7 @@ local now = tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)
 local function ms(n) return string.format('%.0f', n) end
 local start = tonumber(ARGV[4])
 if start == 0 then start = now end
+start = math.max(start, tonumber(ARGV[5] or 0) + 1)
 for i = 2, #KEYS do
   local stored = redis.call('GET', KEYS[i])
   if stored then

@@ -25,8 +25,7 @@ const (
 
 // Outcomes that revoke the session or find no active one.
 const (
-	outcomeReuse      outcome = "reuse"       // the token was already used
-	outcomeRolledBack outcome = "rolled_back" // the token is far newer than the record
+	outcomeReuse      outcome = "reuse" // the token was already used
 	outcomeRevoked    outcome = "revoked"
 	outcomeUnreported outcome = "unreported" // the session is revoked, but no reuse has been reported
 	outcomeExpired    outcome = "expired"
@@ -44,14 +43,18 @@ type verdict struct {
 var errMalformedResult = errors.New("unexpected script result from Redis")
 
 // evaluate runs protocol.lua on the attempt's token. Mode "check" is read-only, "commit"
-// rotates the token, and "end" revokes the session after a reuse or rollback. The script
-// documents the extra arguments for each mode.
+// rotates the token, and "end" revokes the session after a reuse. The script documents the extra
+// arguments for each mode.
+//
+// Only a check that can grant access needs a trusted server. A commit follows such a check, and
+// must not fail once it has used up the token.
 func (s *Store) evaluate(ctx context.Context, a *Attempt, mode string, extra ...any) (verdict, error) {
-	rollbackUntil := max(0, s.cfg.AcceptRollbackUntil.UnixMilli()) // UnixMilli is negative for the zero Time
-	args := append([]any{
-		mode, a.token.generation, a.policy.Grace.Milliseconds(), a.policy.LostAfter.Milliseconds(), rollbackUntil,
-	}, extra...)
-	return parseVerdict(s.run(ctx, protocolScript, []string{s.keyspace.session(a.sid)}, args...))
+	run := s.run
+	if mode == "check" && !a.revoking {
+		run = s.runTrusted
+	}
+	args := append([]any{mode, a.token.generation, a.policy.Grace.Milliseconds(), a.policy.LostAfter.Milliseconds()}, extra...)
+	return parseVerdict(run(ctx, protocolScript, []string{s.keyspace.session(a.sid)}, args...))
 }
 
 func parseVerdict(cmd *redis.Cmd) (verdict, error) {
