@@ -44,6 +44,7 @@ type Guard struct {
 
 	logoutAll atomic.Int64 // the latest time seen in either store
 	anyLost   atomic.Bool  // some server has a cursor.Lost
+	running   atomic.Bool  // Run was called
 	tried     atomic.Bool  // the primaries have been looked up
 
 	mu        sync.Mutex         // guards the fields below; never held during a request
@@ -102,7 +103,7 @@ func (g *Guard) Trusted(ctx context.Context, op func(context.Context) error) err
 		return op(ctx)
 	}
 	untrusted, err := g.attempt(ctx, op)
-	if err == nil && untrusted != nil && untrusted.awaitTrust(ctx, redisconn.Timeout(g.client)) {
+	if err == nil && untrusted != nil && g.running.Load() && untrusted.awaitTrust(ctx, redisconn.Timeout(g.client)) {
 		untrusted, err = g.attempt(ctx, op)
 	}
 	if err != nil || untrusted == nil {
@@ -178,6 +179,7 @@ const syncInterval = time.Second
 
 // Run keeps every primary up to date with the log until ctx is done. It always returns nil.
 func (g *Guard) Run(ctx context.Context) error {
+	g.running.Store(true)
 	var syncs sync.WaitGroup
 	defer syncs.Wait()
 	for ctx.Err() == nil {

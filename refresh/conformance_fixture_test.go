@@ -86,6 +86,13 @@ func (f *fixture) configure(change func(*refresh.Config)) {
 
 func (f *fixture) ctx() context.Context { return f.t.Context() }
 
+func (f *fixture) must(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
 func (f *fixture) serverNow() time.Time {
 	f.t.Helper()
 	now, err := f.harness.Redis.Time(f.ctx()).Result()

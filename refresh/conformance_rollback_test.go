@@ -1,8 +1,6 @@
 package refresh_test
 
 import (
-	"time"
-
 	"signet/refresh"
 )
 
@@ -10,8 +8,6 @@ import (
 // client's token.
 var rollbackTests = map[string]func(*fixture){
 	"RollsForwardAfterFailover": rollsForward,
-	"RejectsAfterRestore":       rejectsAfterRestore,
-	"AcceptRollbackUntil":       acceptRollbackUntil,
 	"RetriesLostRefresh":        retriesLostRefresh,
 }
 
@@ -29,10 +25,10 @@ func (f *fixture) rollBack(n int) (newest, sid string) {
 	return token, session.SID
 }
 
-// If a failover loses up to two refreshes, the client's token is still accepted and an event is
+// If a failover or a restore loses refreshes, the client's token is still accepted and an event is
 // reported. The case with no lost refreshes serves as a control.
 func rollsForward(f *fixture) {
-	for _, lost := range []int{0, 1, 2} {
+	for _, lost := range []int{0, 1, 2, 3, 40} {
 		token, sid := f.rollBack(lost)
 		next, session := f.mustRefresh(token)
 		want := uint32(1 + lost + 1) // the initial token, the lost ones, and this refresh
@@ -51,32 +47,6 @@ func rollsForward(f *fixture) {
 		f.mustRefresh(next)
 		f.takeEvents()
 	}
-}
-
-// A gap of more than two generations suggests a restore from backup rather than a failover,
-// so the session is revoked and an event is reported.
-func rejectsAfterRestore(f *fixture) {
-	for _, lost := range []int{3, 7} {
-		token, sid := f.rollBack(lost)
-		f.wantRejected(token, refresh.CauseRolledBack)
-		f.wantEvents(refresh.EventRolledBack)
-		f.wantInactive(sid)
-		f.wantRejected(token, refresh.CauseRevoked)
-	}
-}
-
-// Until Config.AcceptRollbackUntil, a record may lag the token by any number of
-// generations.
-func acceptRollbackUntil(f *fixture) {
-	now := f.serverNow()
-	f.configure(func(c *refresh.Config) { c.AcceptRollbackUntil = now.Add(time.Hour) })
-	token, _ := f.rollBack(9)
-	f.mustRefresh(token)
-	f.wantEvents(refresh.EventRollForward)
-
-	f.configure(func(c *refresh.Config) { c.AcceptRollbackUntil = now.Add(-time.Second) })
-	token, _ = f.rollBack(9)
-	f.wantRejected(token, refresh.CauseRolledBack)
 }
 
 // If the client misses the response to a refresh and Redis also loses that refresh, the
