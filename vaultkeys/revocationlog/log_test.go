@@ -234,6 +234,19 @@ func TestFullLogRecordsWhatItDrops(t *testing.T) {
 	})
 }
 
+// The position is further on than the dropped entries, but in a history that never had them.
+func TestPositionFromBeforeRestoreLacksWhatIsDroppedAfterIt(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.add(time.Hour, "a")
+		backup := f.vault.Secrets()
+		old := f.add(time.Hour, "b", "c", "d", "e", "f")
+		f.vault.RestoreSecrets(backup)
+		f.add(time.Hour, "g", "h", "i", "j", "k", "l", "m", "n", "o")
+
+		expect.Equal(f.t, "lacks a dropped entry", f.read().Lost(old) != 0, true)
+	})
+}
+
 func TestDroppingExpiredEntriesIsNoLoss(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.add(time.Minute, "a", "b", "c")

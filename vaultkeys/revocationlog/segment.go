@@ -73,7 +73,7 @@ func (e Entry) valid(latestValid int64) bool {
 // because a [Position] refers to it.
 type write struct {
 	Tag     string  `json:"tag"`
-	At      int64   `json:"at"` // in Unix milliseconds
+	At      int64   `json:"at"` // by Vault's clock, in Unix microseconds; never before the previous write
 	Entries []Entry `json:"entries,omitempty"`
 }
 
@@ -109,16 +109,19 @@ type Position struct {
 	Segment int64  `json:"segment"`
 	Write   int    `json:"write"`
 	Tag     string `json:"tag"`
+	At      int64  `json:"at"`
 }
 
-// Reaches reports whether p is in the same log as q, and not before it. It ignores the tags, so
-// it cannot tell whether a restore of Vault separates the two.
+// Reaches reports whether p is in the same log as q, and not before it. A restored log counts its
+// writes again, so the times must agree with that order.
 func (p Position) Reaches(q Position) bool {
-	return p.Log == q.Log && cmp.Or(cmp.Compare(p.Segment, q.Segment), cmp.Compare(p.Write, q.Write)) >= 0
+	order := cmp.Or(cmp.Compare(p.Segment, q.Segment), cmp.Compare(p.Write, q.Write))
+	return p.Log == q.Log && order >= 0 && p.At >= q.At
 }
 
 func (s *segment) position(write int) Position {
-	return Position{Log: s.Log, Segment: s.Number, Write: write, Tag: s.Writes[write].Tag}
+	w := s.Writes[write]
+	return Position{Log: s.Log, Segment: s.Number, Write: write, Tag: w.Tag, At: w.At}
 }
 
 // size counts the entries, and the writes that have none.

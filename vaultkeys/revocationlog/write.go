@@ -60,8 +60,8 @@ func (l *Log) start(s *segment) {
 func newTag() string { return rand.Text()[:10] }
 
 func (l *Log) newWrite(entries []Entry) write {
-	_, latest := l.clocks()
-	return write{Tag: newTag(), At: latest.UnixMilli(), Entries: entries}
+	now := l.cfg.Now().Add(time.Duration(l.vaultOffset.Load()))
+	return write{Tag: newTag(), At: now.UnixMicro(), Entries: entries}
 }
 
 // add adds a group's kids and times, and the given entries, to the head.
@@ -82,12 +82,14 @@ func (l *Log) add(ctx context.Context, head *segment, group []*request, entries 
 		return nil
 	}
 
+	w := l.newWrite(entries)
+	w.At = max(w.At, head.Writes[len(head.Writes)-1].At)
 	if head.size() >= l.cfg.SegmentSize {
 		if err := l.seal(ctx, head); err != nil {
 			return err
 		}
 	}
-	head.Writes = append(head.Writes, l.newWrite(entries))
+	head.Writes = append(head.Writes, w)
 	return nil
 }
 
@@ -152,7 +154,7 @@ func (l *Log) dropOldest(ctx context.Context, head *segment) error {
 	for i, w := range oldest.Writes {
 		for _, e := range w.Entries {
 			head.Loss.Last = oldest.position(i)
-			head.Loss.At = max(head.Loss.At, min(w.At, latest.UnixMilli()), e.At)
+			head.Loss.At = max(head.Loss.At, min(time.UnixMicro(w.At).UnixMilli(), latest.UnixMilli()), e.At)
 			head.Loss.Expires = max(head.Loss.Expires, e.expires)
 		}
 	}
