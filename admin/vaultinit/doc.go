@@ -1,4 +1,4 @@
-// Package vaultinit prepares Vault for Signet. It creates the transit engine, and the keys,
+// Package vaultinit prepares Vault for Signet. It creates the engines, and the keys,
 // policies and roles that package vaultspec defines.
 //
 // `signet vault init` calls [Run] with an operator's token. Run is idempotent, and never
@@ -14,8 +14,8 @@
 //  3. Run saves the AppRole credentials that were requested (credentials.go), and prints the
 //     public keys of the jwts profiles (jwts.go).
 //
-// Each planner_*.go file plans or checks one subject: keys, policies, auth methods and roles, or
-// a move to another mount. sharing.go detects a new configuration that would join an existing
+// Each planner_*.go file plans or checks one subject: keys, policies, auth methods and roles, the
+// revocation log, or a move to another mount. sharing.go detects a new configuration that would join an existing
 // deployment. readafterwrite.go retries requests that reach a lagging standby. items.go and
 // diff.go lay out the report.
 //

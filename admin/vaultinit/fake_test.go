@@ -159,7 +159,7 @@ func (f *fakeVault) store(path string, body map[string]any) {
 			return
 		}
 	}
-	if name, ok := strings.CutSuffix(path, "/config"); ok {
+	if name, ok := strings.CutSuffix(path, "/config"); ok && strings.Contains(name, "/keys/") {
 		maps.Copy(f.stored[name], body)
 		return
 	}
@@ -179,6 +179,9 @@ func (f *fakeVault) store(path string, body map[string]any) {
 func (f *fakeVault) storeMount(table, name string, body map[string]any) {
 	name, isTune := strings.CutSuffix(name, "/tune")
 	if !isTune {
+		if body["type"] == "kv-v2" {
+			body["type"], body["options"] = "kv", map[string]string{"version": "2"}
+		}
 		f.stored[table][name+"/"] = body
 		return
 	}

@@ -66,9 +66,9 @@ func (c *ReadAfterWriteClient) retry(ctx context.Context, path string, send func
 // recent write.
 func (c *ReadAfterWriteClient) mayBeLag(path string, err error) bool {
 	switch {
-	case errors.Is(err, vaultapi.ErrNotMounted), hasMessage(err, "no mount entry found"):
+	case errors.Is(err, vaultapi.ErrNotMounted), hasMessage(err, "no mount entry found"), hasMessage(err, "from non-versioned to versioned data"):
 		// A mount is created by a write to sys/, not to the requested path, so any recent
-		// write could explain the error.
+		// write could explain the error. A new KV engine first upgrades its empty storage.
 		return c.isNew(path) || time.Since(c.lastWrite) < maxStandbyLag
 	case errors.Is(err, vaultapi.ErrLoginRejected), errors.Is(err, vaultapi.ErrPermissionDenied):
 		// The standby may not yet have the SecretID or the new token. Retrying cannot

@@ -1,5 +1,5 @@
 # signet-issuer: the policy for `signet serve`. Written by `signet vault init`, which overwrites manual changes.
-# It allows signing and reading public keys, but not rotating, configuring, exporting, backing up or deleting keys.
+# It allows signing, reading public keys and logging revocations, but not rotating, configuring, exporting, backing up or deleting keys.
 #
 # Requests must pin a key version and send parameters as JSON strings, because Vault compares only strings.
 # Unlisted values are rejected, which rules out the latest version, other hashes and other encodings.
@@ -46,6 +46,15 @@ path "transit/hmac/signet-refresh" {
     "key_version" = [""]
     "input"       = [""]
   }
+}
+
+# The revocation log, and the settings of its KV engine, which `signet vault check` reads.
+path "signet-revocations/data/log/*" {
+  capabilities = ["create", "read", "update"]
+}
+
+path "signet-revocations/config" {
+  capabilities = ["read"]
 }
 
 # Manage the caller's own token. The role omits the default policy, which would also allow this,

@@ -1,6 +1,7 @@
 # The minimum policy for `signet vault init`, `check` and `secret-id`, for a pipeline that sets up
 # Vault without a root token. It assumes the default names. Adjust it if you use another mount,
-# auth method path or key name, or if `name` in signet.yaml changes the prefix of policies and roles.
+# auth method path or key name, or if `name` in signet.yaml changes the prefix of policies, roles and
+# the revocation log's mount.
 #
 # Use a dedicated token that has only this policy. Vault applies only the most specific rule that
 # matches a path, so adding this policy to an administrator's token takes rights away from it.
@@ -16,6 +17,20 @@ path "sys/mounts/transit" {
 # For --dedicated-mount.
 path "sys/mounts/transit/tune" {
   capabilities = ["update"]
+}
+
+# Enable and configure the revocation log's KV engine, and replace a log that is unreadable.
+path "sys/mounts/signet-revocations" {
+  capabilities = ["create", "update"]
+}
+path "signet-revocations/config" {
+  capabilities = ["create", "read", "update"]
+}
+path "signet-revocations/data/log/*" {
+  capabilities = ["create", "read", "update"]
+}
+path "signet-revocations/metadata/log/*" {
+  capabilities = ["read"]
 }
 
 # Create the ring keys and the refresh token MAC key. Export, backup and deletion are not

@@ -5,6 +5,7 @@ package transitname
 
 import (
 	"regexp"
+	"strings"
 )
 
 var (
@@ -20,3 +21,10 @@ func ValidKey(name string) bool { return keyPattern.MatchString(name) }
 // ValidMount reports whether path is a valid mount path for a secrets engine or auth method.
 // Leading and trailing slashes are invalid.
 func ValidMount(path string) bool { return mountPattern.MatchString(path) }
+
+// LogMount returns the mount of a revocation log's path, and reports whether the path has the form
+// MOUNT/data/DIRECTORY, as in the API of a KV engine of version 2.
+func LogMount(path string) (mount string, ok bool) {
+	mount, _, ok = strings.Cut(path, "/data/")
+	return mount, ok && ValidMount(path)
+}

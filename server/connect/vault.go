@@ -87,6 +87,8 @@ func VaultSpec(cfg *config.Config) vaultspec.Spec {
 		JWTs:   vaultspec.KeysOf(cfg.JWTs),
 		MACKey: cfg.Refresh.MACKey,
 		Issuer: VaultLogin(cfg.Vault.Auth),
+
+		RevocationLog: cfg.Vault.RevocationLog,
 	}
 	if cfg.Keeper != nil {
 		spec.Keeper = VaultLogin(cfg.Keeper.Auth)

@@ -40,7 +40,7 @@ func (c *fakeConn) Read(ctx context.Context, path string, out any) (vaultapi.Met
 	if data, ok := c.responses[path]; ok {
 		return vaultapi.Meta{}, recode(data, out)
 	}
-	if !strings.HasPrefix(path, "transit/") {
+	if !strings.HasPrefix(path, "transit/") && !strings.HasPrefix(path, logPath) {
 		return vaultapi.Meta{}, fmt.Errorf("fake: read %s: %w", path, vaultapi.ErrPermissionDenied)
 	}
 	data := map[string]any{}
@@ -130,7 +130,11 @@ type fixture struct {
 	now                      time.Time // the current time for both Vault and this host
 }
 
-const macKey = "signet-refresh"
+const (
+	macKey      = "signet-refresh"
+	logPath     = "signet-revocations/data/log"
+	logSettings = "signet-revocations/config"
+)
 
 // newFixture returns a fixture with the rings es (ES256), ed (Ed25519) and hs (HS256), the
 // refresh token MAC key, and identities with exactly the permissions that they need.
@@ -145,6 +149,7 @@ func newFixture(t *testing.T) *fixture {
 	f.vault.CreateKey(macKey, "hmac")
 	f.issuer = &fakeConn{vault: f.vault, deny: issuerDenies, responses: map[string]map[string]any{
 		"auth/token/lookup-self":         tokenWith("signet-issuer"),
+		logSettings:                      {"max_versions": 1, "delete_version_after": "0s"},
 		"sys/internal/ui/mounts/transit": {"type": "transit", "config": map[string]any{}},
 	}}
 	f.keeper = &fakeConn{vault: f.vault, deny: keeperDenies, responses: map[string]map[string]any{
@@ -158,6 +163,7 @@ func newFixture(t *testing.T) *fixture {
 		c.extra = map[string]map[string]any{}
 		c.capabilities = map[string][]string{}
 	}
+	f.issuer.capabilities[logPath+"/head"] = []string{"create", "read", "update"}
 	for _, ring := range []string{"es", "ed", "hs"} {
 		for _, verb := range []string{"rotate", "config", "trim"} {
 			f.keeper.capabilities["transit/keys/"+ring+"/"+verb] = []string{"update"}
@@ -166,7 +172,7 @@ func newFixture(t *testing.T) *fixture {
 
 	f.cfg = vaultcheck.Config{
 		Issuer: f.issuer, Keeper: f.keeper, Operator: f.operator, ClockSkew: 5 * time.Second,
-		ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey, Rings: []vaultkeys.RingConfig{
+		ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey, RevocationLog: logPath, Rings: []vaultkeys.RingConfig{
 			{Name: "es", Algorithm: signer.ES256}, {Name: "ed", Algorithm: signer.EdDSA}, {Name: "hs", Algorithm: signer.HS256},
 		}},
 		Now: func() time.Time { return f.now },

@@ -8,6 +8,7 @@ import (
 
 	"signet/internal/finding"
 	"signet/internal/humanize"
+	"signet/vaultkeys/revocationlog"
 	"signet/vaultkeys/transit"
 )
 
@@ -118,6 +119,9 @@ func (c *checker) forbiddenPermissions(id *identity) []permission {
 		{action: "change policies", paths: policies},
 		{action: "change Vault identities", paths: []string{"identity/entity", "identity/group", "identity/entity-alias"}},
 		{action: "create tokens or credentials", paths: logins},
+		{action: "delete the revocation log", paths: []string{
+			c.cfg.Spec.LogSettings(), "sys/mounts/" + c.cfg.Spec.LogMount(), revocationlog.MetadataPath(c.cfg.Spec.RevocationLog) + "/head",
+		}},
 		{action: "change mounts or auditing", paths: []string{"sys/mounts/<mount>", "sys/mounts/<mount>/tune", "sys/remount", "sys/audit/file"}},
 		{action: "seal Vault or read its storage", includesRead: true, paths: []string{"sys/seal", "sys/raw", "sys/storage/raft/snapshot"}},
 	}

@@ -20,7 +20,7 @@ func TestReleasedPolicies(t *testing.T) {
 		t.Fatal(err)
 	}
 	for file, name := range map[string]string{
-		"issuer": "signet-issuer", "keeper": "signet-keeper", "auditor": "signet-auditor", "auditor.2": "signet-auditor",
+		"issuer": "signet-issuer", "issuer.2": "signet-issuer", "keeper": "signet-keeper", "auditor": "signet-auditor", "auditor.2": "signet-auditor",
 	} {
 		t.Run(file, func(t *testing.T) {
 			text := testutil.ReadFile(t, "testdata/released/"+file+".hcl")

@@ -44,7 +44,7 @@ var policyTemplates = template.Must(template.ParseFS(templates, "templates/*.tmp
 var (
 	currentTemplates = []string{"issuer.hcl.tmpl", "keeper.hcl.tmpl", "auditor.hcl.tmpl"}
 	// releasedTemplates render the policies that earlier releases wrote to Vault.
-	releasedTemplates = []string{"issuer.1.hcl.tmpl", "keeper.1.hcl.tmpl", "auditor.2.hcl.tmpl", "auditor.1.hcl.tmpl"}
+	releasedTemplates = []string{"issuer.2.hcl.tmpl", "issuer.1.hcl.tmpl", "keeper.1.hcl.tmpl", "auditor.2.hcl.tmpl", "auditor.1.hcl.tmpl"}
 )
 
 // Policies returns the issuer, keeper and auditor policies, in that order. The files in

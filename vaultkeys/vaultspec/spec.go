@@ -1,4 +1,4 @@
-// Package vaultspec defines what Signet needs in Vault: the transit keys, the
+// Package vaultspec defines what Signet needs in Vault: the transit keys, the revocation log, the
 // least-privilege policies in deploy/vault, and the roles that Signet authenticates with.
 // There are three identities: the issuer signs tokens, the keeper rotates and retires keys,
 // and human auditors review what was signed.
@@ -37,6 +37,9 @@ type Spec struct {
 	Rings  []vaultkeys.RingConfig // at least one is required; only the name, algorithm and RSA size are used
 	JWTs   []JWTKey               // keys used by the profiles in the jwts section
 	MACKey string                 // refresh token MAC key; defaults to NAME-refresh
+	// RevocationLog is a directory in a KV engine of version 2, as MOUNT/data/DIRECTORY. It
+	// defaults to one in the deployment's own engine.
+	RevocationLog string
 	// Issuer and Keeper describe how each identity authenticates. If Keeper.Method is
 	// empty, the keeper inherits the issuer's method, provided that the issuer uses AppRole
 	// or Keeper.Bound is set. If neither condition holds, the keeper has no role.
@@ -48,6 +51,7 @@ func (s *Spec) SetDefaults() {
 	s.Name = cmp.Or(s.Name, deployment.Default)
 	s.Mount = cmp.Or(strings.Trim(s.Mount, "/"), DefaultMount)
 	s.MACKey = cmp.Or(strings.Trim(s.MACKey, "/"), s.Name.MACKey())
+	s.RevocationLog = cmp.Or(s.RevocationLog, s.Name.RevocationLog())
 	s.Issuer.SetDefaults()
 	if s.Keeper.Method == "" && (s.Issuer.Method == AppRole || s.Keeper.Bound != "") {
 		s.Keeper.Method = s.Issuer.Method
@@ -69,6 +73,8 @@ func (s *Spec) Validate() error {
 	}
 	if !s.Name.Valid() {
 		addProblem("name %q may contain only lowercase letters, digits, '_' and '-'", s.Name)
+	} else if _, ok := transitname.LogMount(s.RevocationLog); !ok {
+		addProblem("revocation log %q must have the form MOUNT/data/DIRECTORY", s.RevocationLog)
 	}
 	for _, id := range s.Identities() {
 		if id.Login.Method == "" {

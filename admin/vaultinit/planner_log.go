@@ -1,0 +1,90 @@
+package vaultinit
+
+import (
+	"context"
+	"errors"
+
+	"signet/vaultkeys/revocationlog"
+	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
+)
+
+// ownsLogEngine reports whether the revocation log is in the deployment's own KV engine. Any other
+// engine may hold other teams' secrets, so it is neither created nor configured.
+func (c *Config) ownsLogEngine() bool { return c.LogMount() == c.Name.RevocationMount() }
+
+// logEngineStep returns the step that mounts the revocation log's KV engine.
+func (p *planner) logEngineStep(ctx context.Context) ([]step, error) {
+	path := p.cfg.LogMount()
+	var mounts map[string]mount
+	if err := p.read(ctx, "sys/mounts", &mounts); err != nil {
+		return nil, err
+	}
+
+	out := step{kind: "KV engine", name: path + "/", note: "revocation log"}
+	existing, exists := mounts[path+"/"]
+	switch {
+	case exists && (existing.Type != "kv" || existing.Options["version"] != "2"):
+		p.addProblem("the mount %s/ is not a KV engine of version 2: set vault.revocation_log to a path in another mount", path)
+	case exists:
+		p.hasLogEngine = true
+	case p.cfg.ownsLogEngine():
+		out.apply = p.mountLogEngine
+	default:
+		p.addProblem("vault.revocation_log names the mount %s/, which does not exist: enable it with `vault secrets enable -path=%[1]s kv-v2`, or remove the setting", path)
+	}
+	return []step{out}, nil
+}
+
+func (p *planner) mountLogEngine(ctx context.Context) error {
+	err := p.write(ctx, "sys/mounts/"+p.cfg.LogMount(), map[string]string{"type": "kv-v2", "description": "Signet"})
+	if errors.Is(err, vaultapi.ErrPermissionDenied) {
+		return errors.Join(err, errors.New("use a token with the policy in this release's deploy/vault/operator.hcl"))
+	}
+	return err
+}
+
+// logSteps returns the steps that configure the log's engine, and replace an unreadable log. They
+// come last, because a new KV engine rejects requests for a moment.
+func (p *planner) logSteps(ctx context.Context) ([]step, error) {
+	var steps []step
+	if p.cfg.ownsLogEngine() {
+		settings, err := p.logSettingsStep(ctx)
+		if err != nil {
+			return nil, err
+		}
+		steps = append(steps, settings)
+	}
+	if !p.hasLogEngine {
+		return steps, nil
+	}
+
+	log := revocationlog.New(revocationlog.Config{Vault: p.cfg.vault, Path: p.cfg.RevocationLog})
+	out := step{kind: "revocation log", name: p.cfg.RevocationLog}
+	switch err := log.Check(ctx); {
+	case err == nil:
+		return steps, nil
+	case errors.Is(err, vaultapi.ErrPermissionDenied): // replicas report an unreadable log too
+		out.optional, out.denied = true, true
+	case errors.Is(err, revocationlog.ErrUnreadable):
+		out.differs, out.apply, out.note = true, log.Replace, "unreadable; keeps what can be read"
+		p.warnings = append(p.warnings, "warning: "+err.Error()+". Redis now has the only copy of the revocations that were lost, so back it up.")
+	default:
+		return nil, err
+	}
+	return append(steps, out), nil
+}
+
+func (p *planner) logSettingsStep(ctx context.Context) (step, error) {
+	path := p.cfg.LogSettings()
+	out := step{kind: "KV settings", name: path, note: "keeps no old versions"}
+	if p.hasLogEngine {
+		var settings vaultspec.KVSettings
+		if _, err := p.find(ctx, path, &settings); err != nil || settings == vaultspec.LogEngineSettings {
+			return out, err
+		}
+		out.differs = true
+	}
+	out.apply = func(ctx context.Context) error { return p.write(ctx, path, vaultspec.LogEngineSettings) }
+	return out, nil
+}

@@ -1,0 +1,64 @@
+package vaultcheck
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"signet/internal/finding"
+	"signet/vaultkeys/revocationlog"
+	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
+)
+
+// checkLog checks that the issuer can use the revocation log, and that Vault neither deletes it
+// nor keeps what it erases. It writes nothing.
+func (c *checker) checkLog(ctx context.Context, id *identity) error {
+	spec := &c.cfg.Spec
+	var settings vaultspec.KVSettings
+	_, err := id.conn.Read(ctx, spec.LogSettings(), &settings)
+	switch {
+	case isFatal(err):
+		return err
+	case errors.Is(err, vaultapi.ErrNotFound):
+		c.addFinding(finding.Fail, spec.LogMount(), "no KV engine of version 2 is mounted here, so replicas cannot log revocations, and are not ready",
+			c.cfg.initCommand("")+" mounts the engine, or explains what is wrong with it")
+		return nil
+	case err != nil:
+		c.addFinding(finding.Fail, spec.LogMount(), fmt.Sprintf("the issuer's Vault token cannot use the revocation log (%v)", err), c.missingPermissionRemedy(id))
+		return nil
+	}
+	c.checkLogSettings(settings)
+
+	_, err = revocationlog.New(revocationlog.Config{Vault: id.conn, Path: spec.RevocationLog}).Read(ctx)
+	if isFatal(err) {
+		return err
+	}
+	c.expect(err == nil, finding.Fail, spec.RevocationLog, fmt.Sprint(err), cmp.Or(revocationlog.Remedy(err), c.missingPermissionRemedy(id)))
+	if err != nil || id.isRoot() {
+		return nil //nolint:nilerr // reported as a finding
+	}
+
+	head := spec.RevocationLog + "/head"
+	capabilities, err := c.capabilities(ctx, id, []string{head})
+	if err != nil || capabilities == nil {
+		return err
+	}
+	c.expect(slices.Contains(capabilities[head], "create") && slices.Contains(capabilities[head], "update"), finding.Fail, spec.RevocationLog,
+		"the issuer's Vault token cannot write the revocation log", c.missingPermissionRemedy(id))
+	return nil
+}
+
+func (c *checker) checkLogSettings(settings vaultspec.KVSettings) {
+	want, path := vaultspec.LogEngineSettings, c.cfg.Spec.LogSettings()
+	remedy := c.cfg.initCommand("") + " corrects the setting"
+	if c.cfg.Spec.LogMount() != c.cfg.Spec.Name.RevocationMount() {
+		remedy = "if the engine holds no other secrets, run `vault write " + path + " max_versions=1 delete_version_after=0s`; otherwise give the log an engine of its own"
+	}
+	c.expect(settings.DeleteAfter == want.DeleteAfter, finding.Fail, path,
+		"delete_version_after is "+settings.DeleteAfter+", so Vault deletes the revocation log", remedy)
+	c.expect(settings.MaxVersions == want.MaxVersions, finding.Warn, path,
+		"max_versions is not 1, so old versions of the revocation log take up storage and keep its erased entries", remedy)
+}

@@ -1,0 +1,56 @@
+package vaultcheck_test
+
+import (
+	"testing"
+
+	"signet/vaultkeys/vaultapi"
+)
+
+func TestRevocationLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*testing.T, *fixture)
+		want   string
+	}{
+		"no engine": {
+			func(_ *testing.T, f *fixture) { f.issuer.fail[logSettings] = vaultapi.ErrNotFound },
+			"FAIL signet-revocations: no KV engine of version 2",
+		},
+		"policy of 0.21.0": {
+			func(_ *testing.T, f *fixture) { f.issuer.fail[logSettings] = vaultapi.ErrPermissionDenied },
+			"FAIL signet-revocations: the issuer's Vault token cannot use the revocation log",
+		},
+		"read-only": {
+			func(_ *testing.T, f *fixture) { f.issuer.capabilities[logPath+"/head"] = []string{"read", "update"} },
+			"FAIL " + logPath + ": the issuer's Vault token cannot write",
+		},
+		"versions expire": {
+			func(_ *testing.T, f *fixture) { f.issuer.responses[logSettings]["delete_version_after"] = "720h0m0s" },
+			"FAIL " + logSettings + ": delete_version_after is 720h0m0s",
+		},
+		"old versions stay": {
+			func(_ *testing.T, f *fixture) { f.issuer.responses[logSettings]["max_versions"] = 0 },
+			"WARN " + logSettings + ": max_versions is not 1",
+		},
+		"can be deleted": {
+			func(_ *testing.T, f *fixture) {
+				f.issuer.capabilities["signet-revocations/metadata/log/head"] = []string{"delete"}
+			},
+			"FAIL issuer: can delete the revocation log",
+		},
+		"overwritten": {
+			func(t *testing.T, f *fixture) {
+				t.Helper()
+				if _, err := f.vault.Write(t.Context(), logPath+"/head", map[string]any{"data": map[string]int{"a": 1}}, nil); err != nil {
+					t.Fatal(err)
+				}
+			},
+			"FAIL " + logPath + ": reading the revocation log: the revocation log in Vault is unreadable",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			c.change(t, f)
+			f.wantFindings(t, c.want)
+		})
+	}
+}
