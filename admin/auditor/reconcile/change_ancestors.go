@@ -21,6 +21,8 @@ func (v *vaultChanges) evaluateTarget(e *vaultlog.Entry, path string) {
 		v.operators.add(e, "locked Signet's namespace (which stops signing)")
 	case e.Target == vaultlog.TargetNamespace && e.Operation == "delete":
 		v.findings.add(newFinding(MountChanged, e, "Signet's namespace was deleted, along with its keys"))
+	case within(v.cfg.Filter.LogMount()):
+		v.findings.add(newFinding(RevocationLogChanged, e, "the revocation log's engine was changed from a namespace above Signet's"))
 	case within(v.cfg.Filter.Mount) || slices.ContainsFunc(v.cfg.Roles, withinMethod):
 		v.findings.add(newFinding(MountChanged, e, "Signet's transit mount or auth method was changed from a namespace above Signet's; tuning can make Vault log secrets unhashed"))
 	}
