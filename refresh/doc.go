@@ -13,6 +13,7 @@
 //	listing and counting sessions      index.go, list.go, count.go
 //	revoking a session                 revoke.go
 //	revoking all of a user or client   [Store.RevokeAll], then revokedbefore.go
+//	retries that received a 503        unserved.go
 //	an identity provider's logouts     login.go
 //	an access token's status           [Store.Denied] in denied.go
 //	revocations in Vault's log         logged.go
@@ -59,6 +60,9 @@
 //	g = p or n - 1, token n under 30 s old  concurrent requests: reissue token n
 //	g = p, within the grace period          token n was lost: issue n + 1 and treat n as used
 //	n - 6 ≤ g < p, token n under 30 s old   superseded by more recent refreshes: 503
+//
+// A request that received a 503 is judged as of its arrival. If it was a retry that these rules
+// accept, the grace period stands still until that token has been served, and then starts again.
 //
 // If the process has just resumed from a pause, its requests may be stale, so it returns 503
 // instead of revoking a session or replacing a token under these rules.
