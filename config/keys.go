@@ -94,14 +94,14 @@ func checkTransitName(m *strictyaml.Map, key, name string) {
 }
 
 func (l *loader) keys(m *strictyaml.Map, issuer string) Keys {
-	m.RejectNull("require_revoked_list", "revoked_kids")
+	m.RejectNull("revoked_kids")
+	m.RejectUnknown("require_revoked_list", replacedByLog)
 	k := Keys{
 		RefreshInterval: m.Duration("refresh_interval", strictyaml.DurationRange{Default: DefaultRefreshInterval, Min: 50 * time.Millisecond, Max: time.Hour}),
 		JWKSMaxAge:      m.Duration("jwks_max_age", strictyaml.DurationRange{Default: DefaultJWKSMaxAge, Min: time.Second, Max: 7 * 24 * time.Hour}),
 		StaleIfError:    m.Duration("stale_if_error", strictyaml.DurationRange{Default: DefaultStaleIfError, Max: 7 * 24 * time.Hour}),
 		// Skew is measured against Vault's Date header, which has one-second resolution.
 		ClockSkew:          m.Duration("clock_skew", strictyaml.DurationRange{Default: DefaultClockSkew, Min: time.Second, Max: time.Minute}),
-		RequireRevokedList: m.Bool("require_revoked_list"),
 		PublishPostQuantum: m.Bool("publish_post_quantum"),
 		CacheFile:          l.path(m, "cache_file", ""),
 	}

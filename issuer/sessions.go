@@ -36,12 +36,15 @@ func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject
 	}
 
 	// A revocation may succeed despite an error. Its retry then revokes nothing, but must be
-	// recorded, because only confirmed revocations are repeated after Redis has lost them.
+	// recorded, because the audit relies only on confirmed revocations.
 	if confirmed || err != nil {
 		r := caller.Record
 		r.Kind = "session"
 		r.SID = sid
 		i.recordRevocation(r, err)
+	}
+	if err == nil && !confirmed && subject != "" {
+		err = i.rejectIfMissed(ctx, owner)
 	}
 	return n, i.metrics.reject(ctx, "end_sessions", err)
 }
@@ -51,7 +54,7 @@ func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject
 // that owner so far, including tokens that do not belong to a session.
 //
 // It returns the number of sessions revoked. If it runs out of time while counting them,
-// n is a lower bound and more is set to true.
+// n is a lower bound and more is set to true. A revocation that has [Missed] is stored, but fails.
 func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refresh.Owner) (n int, more bool, err error) {
 	owner, err = requireOwner(caller.Client, owner)
 	if err != nil {
@@ -64,6 +67,9 @@ func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refre
 	r.Owner = owner.ClientID
 	r.Count = n
 	i.recordRevocation(r, err)
+	if err == nil && n == 0 && !more {
+		err = i.rejectIfMissed(ctx, owner)
+	}
 	return n, more, i.metrics.reject(ctx, "end_sessions", err)
 }
 

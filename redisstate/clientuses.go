@@ -47,6 +47,16 @@ func (u *ClientUses) key(c ClientCredential) string {
 	return u.prefix + "seen:client:" + c.Client + " " + c.Credential
 }
 
+// clientKey returns the key for a client's last use of any credential.
+func (u *ClientUses) clientKey(id string) string { return u.key(ClientCredential{Client: id}) }
+
+// Remembers reports whether a client has authenticated in the last two years. It may have been
+// removed since.
+func (u *ClientUses) Remembers(ctx context.Context, id string) (bool, error) {
+	n, err := u.client.Exists(ctx, u.clientKey(id)).Result()
+	return n > 0, unavailable("looking for a client's last use", err)
+}
+
 // sinceKey returns the Redis key that holds the time at which tracking began, in Unix
 // milliseconds.
 func (u *ClientUses) sinceKey() string { return u.prefix + "seen:clients-since" }
@@ -64,7 +74,7 @@ const maxUseSkew = time.Hour
 
 // The two scripts below write even if Redis is out of memory, because a credential that is
 // in use would otherwise appear safe to remove. They add at most one small key per
-// configured credential.
+// configured client and credential.
 const storeSinceScript = SetEvenIfFull + `
 if redis.call('EXISTS', KEYS[1]) == 0 then setevenfull(ARGV[1]) end
 return 1`
@@ -134,7 +144,9 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(due)), useBatchSize) {
 		pipeline := u.client.Pipeline()
 		for _, c := range batch {
-			pipeline.Eval(ctx, storeUseScript, []string{u.key(c)}, due[c].At.UnixMilli(), due[c].From, maxTimestamp, usageTTL.Milliseconds())
+			for _, key := range []string{u.key(c), u.clientKey(c.Client)} {
+				pipeline.Eval(ctx, storeUseScript, []string{key}, due[c].At.UnixMilli(), due[c].From, maxTimestamp, usageTTL.Milliseconds())
+			}
 		}
 		if _, err := pipeline.Exec(ctx); err != nil {
 			return unavailable("storing client last-use times", err)

@@ -132,7 +132,9 @@ func (g *Guard) remember(s *server, key string, c cursor) {
 }
 
 func (g *Guard) raiseLogoutAll(at int64) {
-	for old := g.logoutAll.Load(); old < at && !g.logoutAll.CompareAndSwap(old, at); {
-		old = g.logoutAll.Load()
+	for old := g.logoutAll.Load(); old < at; old = g.logoutAll.Load() {
+		if g.logoutAll.CompareAndSwap(old, at) {
+			g.cfg.OnLogoutAll()
+		}
 	}
 }

@@ -21,11 +21,13 @@ import (
 
 // GuardConfig configures [State.Guard]. Log is required.
 type GuardConfig struct {
-	Log        *revocationlog.Log
-	ClockSkew  time.Duration
-	Logger     *slog.Logger // defaults to slog.Default()
-	Registerer prometheus.Registerer
-	Now        func() time.Time // times the pause after evictions; defaults to time.Now
+	Log       *revocationlog.Log
+	ClockSkew time.Duration
+	// OnLogoutAll, if set, is called when the guard learns of a logout of all users. It must not block.
+	OnLogoutAll func()
+	Logger      *slog.Logger // defaults to slog.Default()
+	Registerer  prometheus.Registerer
+	Now         func() time.Time // times the pause after evictions; defaults to time.Now
 }
 
 // A Guard writes revocations to the log in Vault, applies that log to Redis, and keeps requests
@@ -57,6 +59,9 @@ type Guard struct {
 // request. A replica then calls [Guard.Run], and a command [Guard.Observe].
 func (s *State) Guard(c GuardConfig) *Guard {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
+	if c.OnLogoutAll == nil {
+		c.OnLogoutAll = func() {}
+	}
 	if c.Now == nil {
 		c.Now = time.Now
 	}

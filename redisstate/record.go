@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"signet/internal/errmark"
 	"signet/vaultkeys/revocationlog"
 )
 
@@ -43,6 +44,9 @@ func (g *Guard) Register(kind RevocationKind) {
 	}
 }
 
+// ErrNotLogged means that Vault has not confirmed a revocation.
+var ErrNotLogged = errors.New("the revocation is not in the log")
+
 // Record writes revocations to the log and then to Redis. They may be acknowledged once it
 // succeeds. The caller has already tried Redis, so that they take effect without Vault, but that
 // server may have gone back since, and caught up with a log that did not have them yet.
@@ -57,7 +61,7 @@ func (g *Guard) Record(ctx context.Context, entries ...Entry) error {
 		stored[i].Key = strings.TrimPrefix(stored[i].Key, g.prefix)
 	}
 	if _, err := g.cfg.Log.Append(ctx, revocationlog.Change{Entries: stored}); err != nil {
-		return err
+		return errmark.With(err, ErrNotLogged)
 	}
 
 	for _, cmd := range g.apply(ctx, entries) {

@@ -30,11 +30,11 @@ func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *
 	}
 
 	probes := httpapi.New(httpapi.Config{
-		Issuer:            cfg.Issuer,
-		PendingDependency: k.pendingDependency,
-		Logger:            logger,
-		Registerer:        p.metrics,
-		Gatherer:          p.metrics,
+		Issuer:     cfg.Issuer,
+		NotReady:   k.notReady,
+		Logger:     logger,
+		Registerer: p.metrics,
+		Gatherer:   p.metrics,
 	})
 	ops := newServer(probes.Ops(), logger)
 	if err := ops.listen(ctx, cfg.Ops.Address, "ops.address"); err != nil {
@@ -101,13 +101,12 @@ func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, e
 	return &ringKeeper{vault: vault, keeper: k}, nil
 }
 
-// pendingDependency returns "Vault" until the keeper has loaded the key rings. After that,
-// it returns the empty string.
-func (k *ringKeeper) pendingDependency() string {
+// notReady returns "" once the keeper has loaded the key rings.
+func (k *ringKeeper) notReady() string {
 	if k.keeper.Ready() {
 		return ""
 	}
-	return "Vault"
+	return waitingForKeys
 }
 
 func (k *ringKeeper) spawn(ctx context.Context, tasks *background.Group) {

@@ -136,6 +136,21 @@ func (l *Log) Append(ctx context.Context, c Change) (*Head, error) {
 	return head, nil
 }
 
+// AppendKIDs appends those kids that the last head lacks. It writes nothing if there are none, or
+// if the head has no room for them.
+func (l *Log) AppendKIDs(ctx context.Context, kids []string) error {
+	logged := l.Head().KIDs()
+	kids = slices.DeleteFunc(slices.Clone(kids), func(kid string) bool { return slices.Contains(logged, kid) })
+	if len(kids) == 0 {
+		return nil
+	}
+	if len(logged) >= maxKIDs {
+		return errTooManyKIDs
+	}
+	_, err := l.Append(ctx, Change{KIDs: kids})
+	return err
+}
+
 // requestsFor validates c, and splits it into parts that each fit one write.
 func (l *Log) requestsFor(c Change) ([]*request, error) {
 	_, latest := l.clocks()
@@ -294,6 +309,9 @@ func (l *Log) observeClock(meta vaultapi.Meta) {
 	}
 	l.vaultOffset.Store(int64(offset))
 }
+
+// Now returns the time by Vault's clock, as far as the last response showed it.
+func (l *Log) Now() time.Time { return l.cfg.Now().Add(time.Duration(l.vaultOffset.Load())) }
 
 // clocks returns this host's time and Vault's, the earlier one first. One wrong clock must
 // neither erase an entry nor invalidate it.

@@ -32,6 +32,7 @@ func (l *Log) Status() Status {
 
 // ReportDiscarded reports that n parts of the log are invalid, and were not applied.
 func (l *Log) ReportDiscarded(ctx context.Context, n int) {
+	l.metrics.discarded.Add(float64(n))
 	now := l.cfg.Now()
 	if last := l.discardedAt.Swap(&now); last == nil || now.Sub(*last) > time.Minute {
 		l.cfg.Logger.ErrorContext(ctx, "discarded entries of the revocation log that are malformed or over an hour ahead", "entries", n,
@@ -52,7 +53,7 @@ func Remedy(err error) string {
 	return ""
 }
 
-type metrics struct{ forgotten, bytes prometheus.Counter }
+type metrics struct{ forgotten, discarded, bytes prometheus.Counter }
 
 func newMetrics(l *Log) metrics {
 	factory := promauto.With(l.cfg.Registerer)
@@ -60,8 +61,21 @@ func newMetrics(l *Log) metrics {
 		Name: "signet_revocations_unconfirmed",
 		Help: "Revocations that this replica has queued until Vault accepts them.",
 	}, func() float64 { return float64(l.Status().Queued) })
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "signet_revocation_log_usable",
+		Help: "1 if this replica has written the revocation log in Vault, and its last request for the log succeeded.",
+	}, func() float64 {
+		if s := l.Status(); s.Confirmed && s.Err == nil {
+			return 1
+		}
+		return 0
+	})
 
 	return metrics{
+		discarded: factory.NewCounter(prometheus.CounterOpts{
+			Name: "signet_revocation_log_discarded_total",
+			Help: "Times that this replica ignored an entry of the revocation log that is malformed or over an hour ahead.",
+		}),
 		forgotten: factory.NewCounter(prometheus.CounterOpts{
 			Name: "signet_revocations_forgotten_total",
 			Help: "Revocations that did not fit this replica's queue while Vault was unavailable, and are only in Redis.",

@@ -16,7 +16,7 @@ import (
 // maxKIDs keeps the head small, although anyone with write access to Redis can add kids to it.
 const maxKIDs = 2000
 
-var errTooManyKIDs = fmt.Errorf("the log already has %d revoked kids; add this one to keys.revoked_kids", maxKIDs)
+var errTooManyKIDs = fmt.Errorf("the revocation log is limited to %d revoked kids; look for a program that adds them in Redis or Vault", maxKIDs)
 
 // updateHead reads the head, changes it and writes it back, until no other writer interferes.
 //
@@ -60,8 +60,7 @@ func (l *Log) start(s *segment) {
 func newTag() string { return rand.Text()[:10] }
 
 func (l *Log) newWrite(entries []Entry) write {
-	now := l.cfg.Now().Add(time.Duration(l.vaultOffset.Load()))
-	return write{Tag: newTag(), At: now.UnixMicro(), Entries: entries}
+	return write{Tag: newTag(), At: l.Now().UnixMicro(), Entries: entries}
 }
 
 // add adds a group's kids and times, and the given entries, to the head.

@@ -1,0 +1,50 @@
+package keyscmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"signet/admin/keyadmin"
+	"signet/cmd/signet/internal/cli"
+	"signet/vaultkeys"
+	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaultspec"
+)
+
+// logKIDs writes kids to the revocation log.
+func (k *keysSession) logKIDs(ctx context.Context, kids []string) error {
+	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
+	defer cancel()
+	if err := k.log.Log.AppendKIDs(ctx, kids); err != nil {
+		// Without wrapping, a denial does not pass for a missing rule of a ring.
+		return fmt.Errorf("%s; %s", err.Error(), cli.LogRemedy(k.cfg, err))
+	}
+	return nil
+}
+
+// profileKIDs returns the kids of the JWT profiles' keys. A key operator may not read those keys,
+// but the host's login may.
+func (k *keysSession) profileKIDs(ctx context.Context) (kids []string, err error) {
+	for _, key := range vaultspec.KeysOf(k.cfg.JWTs) {
+		read, err := vaultkeys.ReadRing(ctx, k.log, transit.Paths{Mount: k.cfg.Vault.TransitMount}, &key.RingConfig, time.Now)
+		if err != nil {
+			return nil, err
+		}
+		for _, version := range read.ListedVersions {
+			kids = append(kids, version.KID)
+		}
+	}
+	return kids, nil
+}
+
+// checkKnown returns an error if a requested kid must be mistyped. The outcome says what happens
+// to it anyway.
+func checkKnown(plan *keyadmin.RevocationPlan, outcome string) error {
+	if len(plan.Unknown) == 0 {
+		return nil
+	}
+	return fmt.Errorf("this deployment has never known the kid %s, so the key that you meant may still be in use; %s; compare it with `signet keys list`",
+		strings.Join(plan.Unknown, ", "), outcome)
+}
