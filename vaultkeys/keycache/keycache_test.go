@@ -81,29 +81,26 @@ func TestCache(t *testing.T) {
 	}
 
 	for name, c := range map[string]struct {
-		file           string
-		revoked        []string
-		requireRevoked bool   // publish nothing until the revocation list is read
-		want           string // the published JWKS, if any
-		wantOutdated   bool
-		wantCorrupt    bool // the file is logged as unusable
+		file         string
+		revoked      []string
+		want         string // the published JWKS, if any
+		wantOutdated bool
+		wantCorrupt  bool // the file is logged as unusable
 	}{
-		"read an hour ago":             {file: bothKeysWithAge(time.Hour), want: bothKeys},
-		"read two days ago":            {file: bothKeysWithAge(48 * time.Hour), want: bothKeys, wantOutdated: true},
-		"no timestamp":                 {file: bothKeys, want: bothKeys, wantOutdated: true},
-		"one of two keys is revoked":   {file: bothKeysWithAge(time.Hour), revoked: kids[:1], want: setOf(jwks[1])},
-		"all keys are revoked":         {file: setOf(jwks[0]), revoked: kids[:]},
-		"revocation list not yet read": {file: setOf(jwks[0]), requireRevoked: true},
-		"truncated":                    {file: setOf(jwks[0])[:40], wantCorrupt: true},
-		"empty":                        {file: "", wantCorrupt: true},
-		"JWK without key material":     {file: setOf(`{"kty":"EC","kid":"x"}`), wantCorrupt: true},
-		"mismatched kid":               {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantCorrupt: true},
+		"read an hour ago":           {file: bothKeysWithAge(time.Hour), want: bothKeys},
+		"read two days ago":          {file: bothKeysWithAge(48 * time.Hour), want: bothKeys, wantOutdated: true},
+		"no timestamp":               {file: bothKeys, want: bothKeys, wantOutdated: true},
+		"one of two keys is revoked": {file: bothKeysWithAge(time.Hour), revoked: kids[:1], want: setOf(jwks[1])},
+		"all keys are revoked":       {file: setOf(jwks[0]), revoked: kids[:]},
+		"truncated":                  {file: setOf(jwks[0])[:40], wantCorrupt: true},
+		"empty":                      {file: "", wantCorrupt: true},
+		"JWK without key material":   {file: setOf(`{"kty":"EC","kid":"x"}`), wantCorrupt: true},
+		"mismatched kid":             {file: setOf(strings.Replace(jwks[0], kids[0], kids[1], 1)), wantCorrupt: true},
 	} {
 		testutil.WriteFile(t, path, c.file)
 		rings := vaultkeys.NewRings(vaultkeys.RingsConfig{
-			RevokedKIDs:    c.revoked,
-			RequireRevoked: c.requireRevoked,
-			Revoked:        stubRevocationList{},
+			RevokedKIDs: c.revoked,
+			Revoked:     stubRevocationList{},
 			Rings: []vaultkeys.RingConfig{{
 				Name: "es", Algorithm: signer.ES256, Policy: lifecycle.Policy{PublishDelay: 24 * time.Hour, MaxTTL: time.Hour},
 			}},

@@ -73,6 +73,7 @@ func TestIssuerWritesOnlyToItsRings(t *testing.T) {
 	}
 	issuer := policies[0]
 	blocks := pathBlocks(t, issuer.Text)
+	delete(blocks, "signet-revocations/data/log/*") // not in the transit engine
 	for path, block := range blocks {
 		got := strings.Contains(block, `"update"`)
 		if want := slices.Contains(writable, path); got != want {

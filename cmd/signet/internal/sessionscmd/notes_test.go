@@ -9,9 +9,10 @@ import (
 	"signet/cmd/signet/internal/clitest"
 	"signet/config"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
-func TestMistypedRevocationEndsWithWarning(t *testing.T) {
+func TestMistypedRevocationEndsWithItsCause(t *testing.T) {
 	const (
 		login  = "clients:\n  - {id: login, grants: [issue, refresh_token], audiences: [api], subjects: [\"user:*\"]}\n"
 		others = `  - {id: admin, grants: [issue], audiences: [api], subjects: ["user:*", "admin:*"]}
@@ -20,25 +21,30 @@ func TestMistypedRevocationEndsWithWarning(t *testing.T) {
 issuers: [{name: okta, issuer: "https://okta.example.com"}]
 `
 	)
+	const failure, warning = "signet: ", "warning: "
 	var tenants strings.Builder
 	for i := range 100 {
 		fmt.Fprintf(&tenants, "  - {id: t%[1]d, grants: [issue], audiences: [api], subjects: [\"t%02[1]d:*\"]}\n", i)
 	}
 	for name, c := range map[string]struct {
 		clients, flags string
-		warning        string // empty if the command must end by reporting success
+		ending, cause  string // both are empty if the command must end by reporting success
 	}{
-		"missing prefix":        {login, "--subject bob", "the clients' subject patterns are user:*"},
-		"several patterns":      {login + others, "--subject bob", "are admin:*, okta:{sub}, user:*"},
-		"many patterns":         {login + tenants.String(), "--subject bob", "t08:*, t09:* and 91 more"},
-		"no patterns":           {"clients: []", "--subject bob", "no client has a subject pattern"},
-		"rejected entry":        {login + "  - {id: x, a: b}\n", "--subject bob", "rejected entries were not checked"},
-		"unreadable clients":    {"clients: [", "--subject bob", "not checked"},
-		"wildcard":              {login, "--subject user:*", "not a wildcard"},
-		"wrong client":          {login + others, "--subject user:bob --client portal", `client "portal" cannot have tokens`},
-		"unknown client":        {login, "--client logn", "if you removed the client"},
-		"correct":               {login, "--subject user:bob", ""},
-		"removed with sessions": {"clients: []", "--subject user:bob --client login", ""},
+		"missing prefix":        {login, "--subject bob", failure, "the clients' subject patterns are user:*"},
+		"several patterns":      {login + others, "--subject bob", failure, "are admin:*, okta:{sub}, user:*"},
+		"many patterns":         {login + tenants.String(), "--subject bob", failure, "t08:*, t09:* and 91 more"},
+		"no patterns":           {"clients: []", "--subject bob", failure, "no client has a subject pattern"},
+		"wrong client":          {login + others, "--subject user:bob --client portal", failure, `client "portal" cannot have tokens`},
+		"unknown client":        {login, "--client logn", failure, "has never authenticated"},
+		"rejected entry":        {login + "  - {id: x, a: b}\n", "--subject bob", warning, "not checked"},
+		"unreadable clients":    {"clients: [", "--subject bob", warning, "not checked"},
+		"wildcard":              {login, "--subject user:*", warning, "not a wildcard"},
+		"correct":               {clients: login, flags: "--subject user:bob"},
+		"no session":            {clients: login, flags: "--subject user:eve"},
+		"exchanged":             {clients: login + others, flags: "--subject user:eve --client gateway"},
+		"removed with sessions": {clients: "clients: []", flags: "--subject user:bob --client login"},
+		"remembered":            {clients: login, flags: "--client former"},
+		"remembered as subject": {clients: login, flags: "--subject former"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newSessionsFixture(t)
@@ -48,21 +54,26 @@ issuers: [{name: okta, issuer: "https://okta.example.com"}]
 			}
 			testutil.WriteFile(t, cfg.Clients.File, c.clients)
 			f.login("user:bob", "login", "")
+			if err := f.redis.Set("signet:seen:client:former ", "1 10.0.0.1"); err != nil {
+				t.Fatal(err)
+			}
+			wantCode := map[string]int{failure: clitest.ExitFailed}[c.ending]
 
 			var out bytes.Buffer // both streams, in the order in which a terminal shows them
 			args := append(strings.Fields("sessions revoke --yes "+c.flags), "--config", f.config)
-			if code := signet.Exec(t.Context(), args, &out, &out); code != clitest.ExitOK {
-				t.Fatalf("got exit code %d, want 0:\n%s", code, &out)
+			if code := signet.Exec(t.Context(), args, &out, &out); code != wantCode {
+				t.Fatalf("got exit code %d, want %d:\n%s", code, wantCode, &out)
 			}
+			expect.Equal(t, "entries in the log", f.logged(), 1)
 			lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 			last := lines[len(lines)-1]
-			if c.warning == "" {
+			if c.ending == "" {
 				clitest.WantContains(t, last, "is also revoked.")
 				return
 			}
-			clitest.WantContains(t, last, "warning: ", c.warning)
-			if text := out.String(); !strings.Contains(text, "Sessions revoked: 0.\n") || strings.Count(text, c.warning) != 1 {
-				t.Errorf("want only the count as the result, and the warning once:\n%s", text)
+			clitest.WantContains(t, last, c.ending, c.cause)
+			if text := out.String(); !strings.Contains(text, "Sessions revoked: 0.\n") || strings.Count(text, c.cause) != 1 {
+				t.Errorf("want only the count as the result, and the cause once:\n%s", text)
 			}
 		})
 	}
