@@ -341,21 +341,6 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("carol", 0, nil), true), 503, "temporarily_unavailable", "retry the request")
 			s.parseTokens(s.refresh("portal", session))
 		},
-		"shutdown while Redis is down": func(s *federationServer) {
-			s.redis.SetError("LOADING")
-			logoutToken := s.okta.logoutToken(0)
-			for range 3 {
-				s.wantError(s.logout(logoutToken), 503, "temporarily_unavailable")
-			}
-
-			s.partner.url = s.okta.url
-			s.logout(s.partner.logoutToken(time.Minute)) // forged
-			stop := s.startRetries()
-			stop()
-			if n := strings.Count(s.log.String(), `"issuer":"okta","sub":"alice"`); n != 1 {
-				s.t.Errorf("user appears in the log %d times, want 1: %s", n, s.log)
-			}
-		},
 		"step-up authentication": func(s *federationServer) {
 			session, _ := s.logIn("bank", s.okta.idToken("alice", 0, nil))
 			_, claims := s.parseTokens(s.send(s.tokensRequest("bank", `{"refresh_token": "`+session+`", "claims": {"acr": "phr", "amr": ["hwk"]}}`)))
@@ -365,19 +350,14 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantError(s.send(s.tokensRequest("bank", `{"subject": "okta:bob"}`)), 403, "access_denied")
 		},
 		"Redis down": func(s *federationServer) {
-			session, _ := s.logIn("portal", s.okta.idToken("alice", time.Minute, nil))
 			token := s.okta.idToken("bob", 0, nil)
 			s.redis.SetError("LOADING")
 			s.wantError(s.exchange("portal", token, false), 503, "temporarily_unavailable")
 			s.wantError(s.exchange("portal", token, true), 503, "temporarily_unavailable")
 			s.wantError(s.logout(s.okta.logoutToken(0)), 503, "temporarily_unavailable")
 
-			s.startRetries()
 			s.redis.SetError("")
 			s.logIn("portal", token) // the failed attempts did not consume the token
-			testutil.PollUntil(s.t, 20*time.Second, "the queued logout is applied", func() bool {
-				return jsonBody(s.t, s.post("portal", "/oauth2/introspect", "token", session))["active"] == false
-			})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,11 +16,10 @@ import (
 	"signet/audit"
 	"signet/clients/assertion"
 	"signet/httpapi"
-	"signet/issuer"
 	"signet/testutil"
 )
 
-// A logoutBackend fakes token verification and Redis for the logout queues. Its logout
+// A logoutBackend fakes token verification and Redis for the logout queue. Its logout
 // tokens are just user names. Names starting with "new-" cannot be verified until
 // keyKnownAt. Names starting with "forged-" can never be verified.
 type logoutBackend struct {
@@ -28,11 +27,9 @@ type logoutBackend struct {
 
 	keyKnownAt time.Time
 
-	mu                 sync.Mutex
-	readOnly           bool
-	noRedisReplica     bool
-	verifications      map[string]int
-	applied, confirmed map[string]bool
+	mu            sync.Mutex
+	verifications map[string]int
+	applied       map[string]bool
 }
 
 type logoutVerifier struct {
@@ -52,33 +49,11 @@ func (v logoutVerifier) VerifyLogout(_ context.Context, user string) (assertion.
 	return assertion.Logout{Subject: user, Revocations: []assertion.LoginRevocation{{Name: user}}}, nil
 }
 
-func (b *logoutBackend) LogoutWithoutAck(_ context.Context, l assertion.Logout, _ audit.Record) error {
+func (b *logoutBackend) Logout(_ context.Context, l assertion.Logout, _ audit.Record) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.readOnly {
-		return &issuer.Error{Code: issuer.Unavailable, Description: "read-only"}
-	}
 	b.applied[l.Subject] = true
 	return nil
-}
-
-func (b *logoutBackend) Logout(ctx context.Context, l assertion.Logout, record audit.Record) error {
-	if err := b.LogoutWithoutAck(ctx, l, record); err != nil {
-		return err
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.noRedisReplica {
-		return &issuer.Error{Code: issuer.Unavailable, Description: "no replica"}
-	}
-	b.confirmed[l.Subject] = true
-	return nil
-}
-
-func (b *logoutBackend) setRedis(readOnly, noRedisReplica bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.readOnly, b.noRedisReplica = readOnly, noRedisReplica
 }
 
 // A logoutFixture runs a server that retries queued logouts. It must be used inside a
@@ -95,7 +70,7 @@ type logoutFixture struct {
 func newLogoutFixture(t *testing.T) *logoutFixture {
 	f := &logoutFixture{t: t, log: &testutil.LogBuffer{}, logoutBackend: &logoutBackend{
 		keyKnownAt:    time.Now().Add(assertion.MinRefetchInterval),
-		verifications: map[string]int{}, applied: map[string]bool{}, confirmed: map[string]bool{},
+		verifications: map[string]int{}, applied: map[string]bool{},
 	}}
 	server := httpapi.New(httpapi.Config{
 		Issuer: issuerURL, Service: f.logoutBackend, Assertions: logoutVerifier{backend: f.logoutBackend},
@@ -125,15 +100,15 @@ func (f *logoutFixture) queue(prefix string, n int) {
 	}
 }
 
-// wantAfter waits for d and then checks how many logouts are applied and confirmed.
-func (f *logoutFixture) wantAfter(d time.Duration, applied, confirmed int) {
+// wantAfter waits for d and then checks how many logouts are applied.
+func (f *logoutFixture) wantAfter(d time.Duration, applied int) {
 	f.t.Helper()
 	time.Sleep(d)
 	synctest.Wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.applied) != applied || len(f.confirmed) != confirmed {
-		f.t.Errorf("got %d logouts applied and %d confirmed, want %d and %d", len(f.applied), len(f.confirmed), applied, confirmed)
+	if len(f.applied) != applied {
+		f.t.Errorf("got %d logouts applied, want %d", len(f.applied), applied)
 	}
 }
 
@@ -144,28 +119,13 @@ func (f *logoutFixture) wantLogged(text string, want int) {
 	}
 }
 
-func TestQueuedLogoutsAreAppliedWithoutRedisReplica(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newLogoutFixture(t)
-		f.setRedis(true, true)
-		f.queue("user-", 50)
-		f.wantAfter(time.Minute, 0, 0)
-		f.setRedis(false, true)
-		f.wantAfter(time.Second, 50, 0)
-		f.setRedis(false, false)
-		f.wantAfter(time.Second, 50, 50)
-		f.stop()
-		f.wantLogged("back-channel logout failed", 0)
-	})
-}
-
 func TestUnverifiedLogoutIsRetriedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLogoutFixture(t)
 		f.queue("forged-", 1)
 		f.queue("new-", 1)
-		f.wantAfter(assertion.MinRefetchInterval+time.Second, 1, 1)
-		f.wantAfter(time.Hour, 1, 1)
+		f.wantAfter(assertion.MinRefetchInterval+time.Second, 1)
+		f.wantAfter(time.Hour, 1)
 		f.stop()
 		if want := map[string]int{"forged-0": 2, "new-0": 2}; !maps.Equal(f.verifications, want) {
 			t.Errorf("got verifications %v, want %v", f.verifications, want)
@@ -174,17 +134,13 @@ func TestUnverifiedLogoutIsRetriedOnce(t *testing.T) {
 	})
 }
 
-func TestForgedLogoutsDoNotDisplaceVerifiedOnes(t *testing.T) {
+func TestQueueOfUnverifiedLogoutsIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLogoutFixture(t)
-		f.setRedis(true, false)
 		f.queue("forged-first-", 1)
 		synctest.Wait() // the retry loop dequeues this logout and holds it
 		f.queue("forged-", httpapi.MaxUnverifiedLogouts+7)
 		f.wantLogged("will not be retried", 7)
-		f.queue("user-", 3)
-		f.setRedis(false, false)
-		f.wantAfter(time.Second, 3, 3)
 		f.stop()
 		f.wantLogged("dropping a logout token", httpapi.MaxUnverifiedLogouts+1)
 	})

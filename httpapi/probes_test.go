@@ -64,8 +64,8 @@ func TestProbes(t *testing.T) {
 	s.wantProbe("/readyz", 200)
 	s.wantProbe("/livez", 200)
 
-	s.update(func() { s.pendingServer = "Vault" })
-	s.wantProbe("/readyz", 503, "the keys have not been loaded yet", "Vault")
+	s.update(func() { s.pendingServer = "waiting for Vault" })
+	s.wantProbe("/readyz", 503, "waiting for Vault")
 	s.wantProbe("/livez", 200)
 	s.update(func() { s.pendingServer = "" })
 

@@ -30,7 +30,11 @@ func TestRevokeAnotherClientsToken(t *testing.T) {
 				token = session.AccessToken
 			}
 
-			if err := h.Revoke(t.Context(), h.caller(c.client), token); err != nil {
+			err := h.Revoke(t.Context(), h.caller(c.client), token)
+
+			if !c.wantRevoked {
+				h.wantCode(t, err, issuer.InvalidGrant)
+			} else if err != nil {
 				t.Fatal(err)
 			}
 

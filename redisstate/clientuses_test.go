@@ -104,3 +104,18 @@ func TestClientUsesThrottleWrites(t *testing.T) {
 		t.Errorf("after shutdown: last use = %v, Run error = %v; want the second use and no error", lastUse(t, uses, "c0"), err)
 	}
 }
+
+func TestClientUsesRememberClient(t *testing.T) {
+	t.Parallel()
+	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
+		uses, id := stateOf(client).ClientUses, uniqueName(t)
+		uses.Record(id, "secret", "10.0.0.1")
+		storeUses(t, uses)
+
+		for id, want := range map[string]bool{id: true, id + "x": false} {
+			if got, err := uses.Remembers(t.Context(), id); got != want || err != nil {
+				t.Errorf("Remembers(%q) = %t, %v; want %t", id, got, err, want)
+			}
+		}
+	})
+}

@@ -85,12 +85,12 @@ func graceInEveryGeneration(f *fixture) {
 	}
 }
 
-// Signet 0.1.0 stored a count of retries in the byte that is now unused. Whatever that byte
-// holds, a retry must get the same token and leave the record alone.
+// Signet 0.1.0 stored a count of retries in the byte that now marks an unserved retry. Whatever
+// the count, a retry must get the same token and leave the record alone.
 func graceIgnoresUnusedByte(f *fixture) {
 	const unusedOffset = 42
 	token, session := f.create()
-	for _, count := range []byte{0, 1, 2, 3, 255} {
+	for _, count := range []byte{0, 1, 2, 3} {
 		next, _ := f.mustRefresh(token)
 		record := []byte(f.readRecord(f.t, session.SID))
 		record[unusedOffset] = count

@@ -27,8 +27,8 @@ func runConformance(t *testing.T, open func(t *testing.T) harness) {
 	var tests sync.WaitGroup
 	defer tests.Wait()
 	for _, group := range []map[string]func(*fixture){
-		basicTests, graceTests, lateTests, rollbackTests, concurrencyTests, expiryTests, keyTests, tamperTests, secrecyTests,
-		faultTests, revokeTests, indexTests, listTests, revokedBeforeTests, loginTests, modelTests, guardTests,
+		basicTests, graceTests, unservedTests, lateTests, rollbackTests, concurrencyTests, expiryTests, keyTests, tamperTests,
+		secrecyTests, faultTests, revokeTests, indexTests, listTests, revokedBeforeTests, loginTests, modelTests, guardTests,
 	} {
 		for name, test := range group {
 			slots <- struct{}{}

@@ -92,6 +92,8 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 		Emit:    func(audit.Record) {},
 
 		RevokeAtOtherSites: func(context.Context, []string) error { return nil },
+		LogKIDs:            func(context.Context, []string) error { return nil },
+		ProfileKIDs:        func(context.Context) ([]string, error) { return nil, nil },
 	}
 	f.syncRedis()
 	f.advance(time.Hour)

@@ -106,6 +106,9 @@ func (f *fakeVault) Write(_ context.Context, path string, in, out any) (vaultapi
 		return vaultapi.Meta{}, nil
 	}
 	f.store(path, body)
+	if strings.Contains(path, "/data/") { // a KV engine of version 2
+		return vaultapi.Meta{}, recode(map[string]int{"version": len(f.writes)}, out)
+	}
 	return vaultapi.Meta{}, nil
 }
 

@@ -35,10 +35,12 @@ func TestByKindGivesEachKindOneRow(t *testing.T) {
 
 	expect.Equal(t, "report", rows(strings.ReplaceAll(out, dir, "DIR")), []string{
 		"created transit engine transit/",
+		"created KV engine signet-revocations/ (revocation log)",
 		"created 3 keys in transit/keys/",
 		"created 4 policies (--dry-run lists each one)",
 		"created auth method approle/",
 		"created 2 AppRoles in auth/approle/role/",
+		"created KV settings signet-revocations/config (keeps no old versions)",
 		"written 4 credentials in DIR/issuer/ and in DIR/keeper/",
 	})
 }
@@ -53,6 +55,7 @@ func TestByKindShowsTheStepsBeforeAFailure(t *testing.T) {
 	wantError(t, err, "transit/keys/legacy")
 	expect.Equal(t, "report", rows(out), []string{
 		"created transit engine transit/",
+		"created KV engine signet-revocations/ (revocation log)",
 		"created key transit/keys/web (ecdsa-p256, key ring for ES256)",
 	})
 }
@@ -66,12 +69,12 @@ func TestOnlyChangesEndsWithACount(t *testing.T) {
 	f.stored["sys/policies/acl/signet-auditor"]["policy"] = "# edited"
 	third := rows(mustRun(t, f, withLayout(vaultinit.OnlyChanges)))
 
-	expect.Equal(t, "end of the first report", first[len(allResources):], []string{"", "11 created"})
-	expect.Equal(t, "second report", second, []string{"11 already present; --dry-run lists each one"})
+	expect.Equal(t, "end of the first report", first[len(allResources):], []string{"", "13 created"})
+	expect.Equal(t, "second report", second, []string{"13 already present; --dry-run lists each one"})
 	expect.Equal(t, "third report", third, []string{
 		"changed policy signet-auditor (the stored text differed)",
 		"",
-		"1 changed, 10 already present; --dry-run lists each one",
+		"1 changed, 12 already present; --dry-run lists each one",
 	})
 }
 

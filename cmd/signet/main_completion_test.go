@@ -54,16 +54,15 @@ func TestCompletionSuitsValue(t *testing.T) {
 		"keeper --log-level":    "debug info warn error " + noFiles,
 		"serve --log-level":     "debug info warn error " + noFiles,
 
-		"keys list":                      noFiles,
-		"client access":                  noFiles,
-		"token --issuer":                 noFiles,
-		"keys publish --out":             directories,
-		"audit report --out":             files,
-		"audit trace":                    files,
-		"client diff --old-clients":      files,
-		"serve --config":                 files,
-		"sessions revoke --from-records": files,
-		"vault init --bound-to":          files,
+		"keys list":                 noFiles,
+		"client access":             noFiles,
+		"token --issuer":            noFiles,
+		"keys publish --out":        directories,
+		"audit report --out":        files,
+		"audit trace":               files,
+		"client diff --old-clients": files,
+		"serve --config":            files,
+		"vault init --bound-to":     files,
 	} {
 		t.Run(line, func(t *testing.T) {
 			stdout, _ := signet.Run(t, clitest.ExitOK, append(strings.Fields("__complete "+line), "")...)

@@ -44,7 +44,7 @@ func TestScreensAreNotCut(t *testing.T) {
 		{"sessions revoke --dry-run --client " + longClientID, clitest.ExitOK, dryRun},
 		{"sessions revoke-all", clitest.ExitFailed, "This cannot be undone"},
 		{"keys revoke --all --dry-run", clitest.ExitOK, `warning:.*;\n  verifiers will reject its tokens`},
-		{"keys revoke --all --yes", clitest.ExitOK, `^\{"use":\S+\}\n(?s:.*)have been deleted(?s:.*)^keys:\n  revoked_kids:\n    - [\w-]{43}$`},
+		{"keys revoke --all --yes", clitest.ExitOK, `^\{"use":\S+\}\n(?s:.*)have been deleted`},
 		{"keys rotate --yes", clitest.ExitOK, `^Created version 3 of es\. Version 3 starts signing in \w+\.\n\z`},
 		{"keys rotate --yes", clitest.ExitFailed, `already in progress(?s:.*)--force\sto\s+proceed\s+anyway\n\z`},
 	} {

@@ -9,6 +9,7 @@ import (
 
 	"signet/internal/finding"
 	"signet/vaultkeys/revocationlog"
+	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
 )
@@ -42,12 +43,14 @@ func (c *checker) checkLog(ctx context.Context, id *identity) error {
 	}
 
 	head := spec.RevocationLog + "/head"
-	capabilities, err := c.capabilities(ctx, id, []string{head})
-	if err != nil || capabilities == nil {
+	capabilities, err := transit.Capabilities(ctx, id.conn, []string{head})
+	if isFatal(err) {
 		return err
 	}
-	c.expect(slices.Contains(capabilities[head], "create") && slices.Contains(capabilities[head], "update"), finding.Fail, spec.RevocationLog,
-		"the issuer's Vault token cannot write the revocation log", c.missingPermissionRemedy(id))
+	if err == nil { // the check for excess permissions reports a token that cannot ask
+		c.expect(slices.Contains(capabilities[head], "create") && slices.Contains(capabilities[head], "update"), finding.Fail, spec.RevocationLog,
+			"the issuer's Vault token cannot write the revocation log", c.missingPermissionRemedy(id))
+	}
 	return nil
 }
 

@@ -13,29 +13,29 @@ func TestRevocationLog(t *testing.T) {
 	}{
 		"no engine": {
 			func(_ *testing.T, f *fixture) { f.issuer.fail[logSettings] = vaultapi.ErrNotFound },
-			"FAIL signet-revocations: no KV engine of version 2",
+			"fail signet-revocations: no KV engine of version 2",
 		},
 		"policy of 0.21.0": {
 			func(_ *testing.T, f *fixture) { f.issuer.fail[logSettings] = vaultapi.ErrPermissionDenied },
-			"FAIL signet-revocations: the issuer's Vault token cannot use the revocation log",
+			"fail signet-revocations: the issuer's Vault token cannot use the revocation log",
 		},
 		"read-only": {
 			func(_ *testing.T, f *fixture) { f.issuer.capabilities[logPath+"/head"] = []string{"read", "update"} },
-			"FAIL " + logPath + ": the issuer's Vault token cannot write",
+			"fail " + logPath + ": the issuer's Vault token cannot write",
 		},
 		"versions expire": {
 			func(_ *testing.T, f *fixture) { f.issuer.responses[logSettings]["delete_version_after"] = "720h0m0s" },
-			"FAIL " + logSettings + ": delete_version_after is 720h0m0s",
+			"fail " + logSettings + ": delete_version_after is 720h0m0s",
 		},
 		"old versions stay": {
 			func(_ *testing.T, f *fixture) { f.issuer.responses[logSettings]["max_versions"] = 0 },
-			"WARN " + logSettings + ": max_versions is not 1",
+			"warn " + logSettings + ": max_versions is not 1",
 		},
 		"can be deleted": {
 			func(_ *testing.T, f *fixture) {
 				f.issuer.capabilities["signet-revocations/metadata/log/head"] = []string{"delete"}
 			},
-			"FAIL issuer: can delete the revocation log",
+			"fail issuer: can delete the revocation log",
 		},
 		"overwritten": {
 			func(t *testing.T, f *fixture) {
@@ -44,7 +44,7 @@ func TestRevocationLog(t *testing.T) {
 					t.Fatal(err)
 				}
 			},
-			"FAIL " + logPath + ": reading the revocation log: the revocation log in Vault is unreadable",
+			"fail " + logPath + ": reading the revocation log: the revocation log in Vault is unreadable",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

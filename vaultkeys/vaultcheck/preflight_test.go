@@ -52,13 +52,13 @@ func TestPreflight(t *testing.T) {
 		var log testutil.LogBuffer
 		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelInfo}))
 		metrics := prometheus.NewRegistry()
-		check := vaultcheck.Config{ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey}}
+		check := vaultcheck.Config{ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey, RevocationLog: logPath}}
 		if err := vaultcheck.NewPreflight(check, &deniedConn{sealedRequests: 2}, logger, metrics).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
 		for severity, want := range map[string]float64{
-			"fail":    1, // the signet-refresh key is unreadable
+			"fail":    2, // the signet-refresh key and the revocation log are unreadable
 			"warn":    0,
 			"unknown": 4, // the token itself, its capabilities, the mount, and the audit devices
 		} {
@@ -69,7 +69,7 @@ func TestPreflight(t *testing.T) {
 
 		for _, text := range []string{
 			`level=ERROR msg="vault check: transit/keys/signet-refresh: the issuer's Vault token cannot read this key`, "where=transit/keys/signet-refresh", `remedy="` + "`signet vault init",
-			`msg="vault check done" passed=0 findings=4`,
+			`msg="vault check done" passed=0 findings=5`,
 		} {
 			if !strings.Contains(log.String(), text) {
 				t.Errorf("the log does not contain %s:\n%s", text, &log)
@@ -88,7 +88,7 @@ func TestPreflightCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stopService := context.WithTimeout(t.Context(), time.Hour)
 		defer stopService()
-		check := vaultcheck.Config{ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey}}
+		check := vaultcheck.Config{ConfigPath: "signet.yaml", Spec: vaultspec.Spec{Name: "signet", Mount: "transit", MACKey: macKey, RevocationLog: logPath}}
 		preflight := vaultcheck.NewPreflight(check, &deniedConn{sealedRequests: math.MaxInt}, slog.New(slog.DiscardHandler), prometheus.NewRegistry())
 		if err := preflight.Run(ctx); err == nil {
 			t.Error("Run returned nil even though the check never completed")

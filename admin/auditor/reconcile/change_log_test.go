@@ -14,14 +14,14 @@ func TestChangesToRevocationLog(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		operation, path string
-		body            map[string]any
+		body            any
 		want            kinds
 	}{
 		"a command's write":     {"update", mount + "/data/log/head", write, nil},
 		"a new slot":            {"create", mount + "/data/log/7", write, nil},
 		"a read":                {"read", mount + "/data/log/head", nil, nil},
 		"another directory":     {"delete", mount + "/data/logs/head", nil, nil},
-		"another engine":        {"delete", "secret/data/log/head", nil, nil},
+		"another engine":        {"delete", "kv/data/log/head", nil, nil},
 		"the mount":             {"update", "sys/mounts/" + mount, map[string]any{"type": "kv-v2"}, nil},
 		"the settings":          {"update", mount + "/config", map[string]any{"max_versions": 1, "delete_version_after": "0s"}, nil},
 		"a ticket's settings":   {"update", mount + "/config", map[string]any{"max_versions": "1", "delete_version_after": "0s"}, nil},

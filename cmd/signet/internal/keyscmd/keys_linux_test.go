@@ -63,7 +63,7 @@ func TestConfirmationNamesBothNamespaces(t *testing.T) {
 
 // A step can name a kid, which a script with a terminal may capture.
 func TestFinishedStepsHaveNoColor(t *testing.T) {
-	screen := signet.RunInColor(t, 500, "", clitest.ExitOK, "keys", "revoke", "--kid", strings.Repeat("A", 43), "--yes", "--config", newKeysFixture(t).Config)
+	screen := signet.RunInColor(t, 500, "", clitest.ExitFailed, "keys", "revoke", "--kid", strings.Repeat("A", 43), "--yes", "--config", newKeysFixture(t).Config)
 
 	clitest.WantContains(t, screen, "\ndone: ")
 	for line := range strings.Lines(screen) {

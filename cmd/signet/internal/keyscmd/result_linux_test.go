@@ -87,13 +87,6 @@ Remaining exposure:
   replicas                              up to 10s
   verifiers that cache the JWKS         up to 1h5m10s
   verifiers that ignore Cache-Control   until they are restarted or refreshed
-
-Add this to every replica's configuration and do a rolling restart, so that the
-revocation stays in effect even without Redis:
-# Merge with any existing keys section. In Helm values, indent under config.
-keys:
-  revoked_kids:
-    - KID
 `)
 }
 
@@ -101,10 +94,10 @@ keys:
 // the operator must act on or cannot get again.
 func TestTerminalHasEachWarningAndRemedyOfPipe(t *testing.T) {
 	mustShow := regexp.MustCompile(`(?m)` + strings.Join([]string{
-		`^(warning:|note:|signet:|until |to |\*\*\*).*`,            // messages, and the further lines of an error
-		`^(Add this|The versions|Ring \w+ needs|Ring \w+: the ).*`, // results and next steps
-		`^(#|keys:| +revoked_kids:| +- | +signet ).*`,              // YAML and commands
-		`^  (replicas|verifiers|the former)[^(\n]*`,                // the remaining exposure
+		`^(warning:|note:|signet:|until |to |\*\*\*).*`,   // messages, and the further lines of an error
+		`^(The versions|Ring \w+ needs|Ring \w+: the ).*`, // results and next steps
+		`^ +signet .*`, // commands
+		`^  (replicas|verifiers|the former)[^(\n]*`, // the remaining exposure
 		`version \d+ \(.*tokens`,
 		`no public key.*`,
 	}, "|"))
@@ -140,7 +133,7 @@ func TestTerminalHasEachWarningAndRemedyOfPipe(t *testing.T) {
 		"revoke, other keys":    {otherKeys, "revoke --all", clitest.ExitOK},
 		"revoke, older version": {rotated, "revoke --version 2", clitest.ExitOK},
 		"revoke, retired":       {retired, "revoke --version 1", clitest.ExitOK},
-		"revoke, unknown kid":   {nothing, "revoke --kid " + unknown, clitest.ExitOK},
+		"revoke, unknown kid":   {nothing, "revoke --kid " + unknown, clitest.ExitFailed},
 		"revoke, exportable":    {exportable, "revoke --all", clitest.ExitOK},
 		"revoke, no Redis":      {func(_ *testing.T, f *keysFixture) { f.Redis.SetError("ERR unavailable") }, "revoke --all", clitest.ExitFailed},
 		"revoke, no rotation":   {deny("rotate"), "revoke --all", clitest.ExitFailed},

@@ -67,15 +67,18 @@ func TestRevokeAllNamesKeysThatItSkips(t *testing.T) {
 // A revoked kid that no ring ever had may be a profile's, whose key Vault still has.
 func TestListDoesNotCallProfileKeyGone(t *testing.T) {
 	unknown := strings.Repeat("A", 43)
-	for name, c := range map[string]struct{ settings, want string }{
-		"with a profile": {profileSettings, "in no ring; profiles not checked"},
-		"without one":    {"", "gone"},
+	for name, c := range map[string]struct {
+		settings, want string
+		code           int
+	}{
+		"with a profile": {profileSettings, "in no ring; profiles not checked", clitest.ExitOK}, // Vault lacks its key
+		"without one":    {"", "gone", clitest.ExitFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newKeysFixture(t)
 			f.addSettings(t, c.settings)
 			deleted := f.kids(t)["es"][1]
-			f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--kid=" + deleted + "," + unknown})
+			f.runKeys(t, c.code, []string{"revoke", "--yes", "--kid=" + deleted + "," + unknown})
 
 			stdout, _ := f.runKeys(t, clitest.ExitOK, []string{"list"})
 

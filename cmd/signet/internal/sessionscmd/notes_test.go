@@ -38,7 +38,7 @@ issuers: [{name: okta, issuer: "https://okta.example.com"}]
 		"unknown client":        {login, "--client logn", failure, "has never authenticated"},
 		"rejected entry":        {login + "  - {id: x, a: b}\n", "--subject bob", warning, "not checked"},
 		"unreadable clients":    {"clients: [", "--subject bob", warning, "not checked"},
-		"wildcard":              {login, "--subject user:*", warning, "not a wildcard"},
+		"wildcard":              {login, "--subject user:*", failure, "not a wildcard"},
 		"correct":               {clients: login, flags: "--subject user:bob"},
 		"no session":            {clients: login, flags: "--subject user:eve"},
 		"exchanged":             {clients: login + others, flags: "--subject user:eve --client gateway"},

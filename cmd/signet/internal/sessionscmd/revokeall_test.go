@@ -138,7 +138,7 @@ func TestRevokeAllSuggestsTrimByHandOnlyIfTokenIsTheCause(t *testing.T) {
 			d := clitest.NewDeployment(t)
 			var failing atomic.Bool
 			d.Vault.Fail(func(_, path string) error {
-				if !strings.HasSuffix(path, "/trim") && !failing.Load() {
+				if !strings.HasPrefix(path, "transit/") || !strings.HasSuffix(path, "/trim") && !failing.Load() {
 					return nil
 				}
 				failing.Store(true)

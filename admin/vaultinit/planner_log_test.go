@@ -1,0 +1,130 @@
+package vaultinit_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"signet/admin/vaultinit"
+	"signet/testutil/expect"
+	"signet/vaultkeys/vaultapi"
+)
+
+const (
+	logHead     = "signet-revocations/data/log/head"
+	logSettings = "signet-revocations/config"
+)
+
+func withLog(path string) func(*vaultinit.Config) {
+	return func(c *vaultinit.Config) { c.RevocationLog = path }
+}
+
+func kvEngine(version string) map[string]any {
+	return map[string]any{"type": "kv", "options": map[string]string{"version": version}}
+}
+
+func TestLogInAnotherTeamsEngineLeavesItAlone(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	f.stored["sys/mounts"]["team/"] = kvEngine("2")
+
+	mustRun(t, f, withLog("team/data/signet"))
+
+	for _, path := range f.writes {
+		if strings.Contains(path, "team") || strings.Contains(path, "revocations") {
+			t.Errorf("%s was written", path)
+		}
+	}
+	if policy, _ := f.stored["sys/policies/acl/signet-issuer"]["policy"].(string); !strings.Contains(policy, `"team/data/signet/*"`) {
+		t.Errorf("the issuer's policy lacks the log:\n%s", policy)
+	}
+}
+
+func TestUnusableLogEngineStopsBeforeAnyWrite(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		engine map[string]any
+		want   string
+	}{
+		"missing":   {nil, "vault secrets enable -path=team kv-v2"},
+		"version 1": {kvEngine("1"), "is not a KV engine of version 2"},
+		"transit":   {map[string]any{"type": "transit"}, "is not a KV engine of version 2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFakeVault()
+			if c.engine != nil {
+				f.stored["sys/mounts"]["team/"] = c.engine
+			}
+
+			_, err := run(t, f, withLog("team/data/signet"))
+
+			wantError(t, err, c.want)
+			wantWrites(t, f)
+		})
+	}
+}
+
+func TestLogSettingsAreCorrected(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	mustRun(t, f, nil)
+	f.stored[logSettings]["delete_version_after"] = "720h0m0s"
+
+	mustRun(t, f, nil)
+
+	wantWrites(t, f, logSettings)
+	expect.Equal(t, "delete_version_after", f.stored[logSettings]["delete_version_after"], any("0s"))
+}
+
+func TestUnreadableLogIsReplaced(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	mustRun(t, f, nil)
+	f.stored[logHead] = map[string]any{"data": map[string]any{"segment": "not JSON"}, "metadata": map[string]any{"version": 3}}
+
+	out := mustRun(t, f, nil)
+
+	wantWrites(t, f, logHead)
+	if want := "Redis now has the only copy"; !strings.Contains(out, want) {
+		t.Errorf("the report lacks %q:\n%s", want, out)
+	}
+}
+
+func TestOperatorOfPreviousReleaseIsSentToNewPolicy(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	f.fail["write sys/mounts/signet-revocations"] = vaultapi.ErrPermissionDenied
+
+	_, err := run(t, f, nil)
+
+	wantError(t, err, "deploy/vault/operator.hcl")
+}
+
+func TestMovingLogRequiresNarrowPolicies(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	f.stored["sys/mounts"]["team/"] = kvEngine("2")
+	mustRun(t, f, nil)
+
+	_, err := run(t, f, withLog("team/data/signet"))
+
+	wantError(t, err, "revocation log is in signet-revocations/", "--narrow-policies")
+	wantWrites(t, f)
+	mustRun(t, f, func(c *vaultinit.Config) { c.RevocationLog, c.NarrowPolicies = "team/data/signet", true })
+}
+
+func TestKeyOperatorPolicyGainsLog(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	mustRun(t, f, nil)
+	current, _ := f.stored[keyOperatorPath]["policy"].(string)
+	logRule := regexp.MustCompile(`(?s)\npath "signet-revocations/[^}]*}\n`)
+	f.stored[keyOperatorPath] = map[string]any{"policy": logRule.ReplaceAllString(current, "\n")}
+
+	mustRun(t, f, nil)
+
+	wantWrites(t, f, keyOperatorPath)
+	if got, _ := f.stored[keyOperatorPath]["policy"].(string); !logRule.MatchString(got) {
+		t.Errorf("the policy lacks the log:\n%s", got)
+	}
+}
