@@ -297,16 +297,8 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.instance }} cannot read the key revocation list from Redis'
-          description: 'The replica cannot learn of new key revocations from Redis, and will lose its cached revocations if it restarts.'
+          description: 'The replica learns of revoked keys only from the log in Vault, so it misses a key that is revoked while Vault is down.'
           runbook: docs/operations.md#signetrevocationsunread
-      - alert: SignetRevocationsLost
-        expr: |
-          increase(signet_revoked_list_restored_total[10m]) > 0
-        labels: {severity: ticket}
-        annotations:
-          summary: 'A replica added a revoked key that was missing from the revocation list in Redis'
-          description: 'Either keys.revoked_kids changed or Redis lost data. If data was lost, session and token revocations may be missing too.'
-          runbook: docs/operations.md#signetrevocationslost
   # Tokens are still being issued when these alerts fire.
   - name: 'Rotation: nothing fails yet' # do not rename: Prometheus exposes this in its rule_group label
     rules:
@@ -423,15 +415,16 @@ groups:
     rules:
       # signet_redis_up detects an outage even without traffic, but it probes only one cluster node.
       # The rest of the expression uses sustained request failures to detect outages of the other nodes.
+      # It ignores revocations, which also fail while Vault is down.
       - alert: SignetRedisAway
         expr: |
           min by (namespace, job) (signet_redis_up) == 0
-          or sum by (namespace, job) (rate(signet_refresh_duration_seconds_count{result="unavailable"}[2m])) > 0
-          and sum by (namespace, job) (rate(signet_refresh_duration_seconds_count{result="unavailable"}[2m] offset 2m)) > 0
+          or sum by (namespace, job) (rate(signet_refresh_duration_seconds_count{result="unavailable",operation!="revoke"}[2m])) > 0
+          and sum by (namespace, job) (rate(signet_refresh_duration_seconds_count{result="unavailable",operation!="revoke"}[2m] offset 2m)) > 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: 'Redis is unreachable, out of memory or short of replicas'
+          summary: 'Redis is unreachable, out of memory or rejecting writes'
           description: 'Logins, refreshes or logouts are failing. If Redis is out of memory, only new sessions fail, unless a managed service blocks every write. If Redis is unreachable, gateways that call /v1/verify deny every request, even from services, and introspection and private_key_jwt fail.'
           runbook: docs/operations.md#signetredisaway
       # A failed measurement gives 0, which must not restart the five minutes.
@@ -453,22 +446,36 @@ groups:
           summary: 'Redis uses at least 90% of its memory limit'
           description: 'A client in a login loop can fill the rest within hours, after which no client can start a session.'
           runbook: docs/operations.md#signetredisnearlyfull
-      - alert: SignetRedisLostRevocations
+      # SignetRedisAway covers a server that is down.
+      - alert: SignetRedisUntrusted
         expr: |
-          sum by (namespace, job) (increase(signet_revocations_restored_total[15m])) > 0
-        labels: {severity: ticket}
+          max by (namespace, job) (signet_redis_untrusted_servers > 0 and signet_redis_up == 1)
+        for: 1m
+        labels: {severity: page}
         annotations:
-          summary: 'Redis lost revocations'
-          description: 'Redis lost data, and a replica restored the revocations that it remembered. Revocations made by commands, or by replicas that have since restarted, may still be undone.'
-          runbook: docs/operations.md#signetredislostrevocations
+          summary: 'A Redis server has not caught up with the revocation log'
+          description: 'The server may lack revocations, so logins, refreshes, introspection and /v1/verify receive a 503 if they need it. Usually it evicts keys, or it restarted while Vault accepts no writes.'
+          runbook: docs/operations.md#signetredisuntrusted
+      - alert: SignetRevocationLogFailing
+        expr: |
+          signet_revocation_log_usable == 0
+          or increase(signet_revocation_log_discarded_total[10m]) > 0
+          or signet_revocation_log_discarded_total > 0 unless last_over_time(signet_revocation_log_discarded_total[10m] offset 10m)
+          or increase(signet_revocations_forgotten_total[10m]) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: '{{ $labels.instance }} cannot use the revocation log in Vault, or has dropped entries'
+          description: 'Logouts receive a 503, or some revocations are missing from the log. If Redis loses data now, revoked sessions can come back, or sessions stop working until the log is usable.'
+          runbook: docs/operations.md#signetrevocationlogfailing
       - alert: SignetSessionsChanged
         expr: |
-          increase(signet_refresh_events_total{kind=~"tampered|rolled_back"}[10m]) > 0
-          or signet_refresh_events_total{kind=~"tampered|rolled_back"} > 0 unless signet_refresh_events_total{kind=~"tampered|rolled_back"} offset 10m
+          increase(signet_refresh_events_total{kind="tampered"}[10m]) > 0
+          or signet_refresh_events_total{kind="tampered"} > 0 unless signet_refresh_events_total{kind="tampered"} offset 10m
         labels: {severity: page}
         annotations:
           summary: 'Sessions in Redis were modified outside Signet: {{ $labels.kind }}'
-          description: 'Either a backup was restored, which can revive revoked sessions, or an attacker has write access to Redis.'
+          description: 'Those sessions cannot be refreshed. An attacker may have write access to Redis, and could undo revocations.'
           runbook: docs/operations.md#signetsessionschanged
       - alert: SignetTokensMisused
         expr: |
