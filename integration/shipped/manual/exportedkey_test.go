@@ -27,7 +27,7 @@ func TestExportedRingRunbook(t *testing.T) {
 	keyOperator.run(t, confirmed(section.BlockWith(t, "signet keys revoke")))
 	in.renameKey(t, func(config string) string {
 		name := regexp.MustCompile(`name: [\w-]+`).FindString(section.BlockWith(t, "rings:"))
-		return doctest.Replace(t, "signet.yaml", config, "name: "+signingKey, name, "revoked_kids: []", `revoked_kids: ["`+kid+`"]`)
+		return doctest.Replace(t, "signet.yaml", config, "name: "+signingKey, name)
 	})
 
 	in.host.Refresh(t, in.loginService, refresh).Want(t, http.StatusOK)

@@ -32,7 +32,7 @@ func TestKeyCompromiseRunbook(t *testing.T) {
 
 	wantText(t, section.Name, section.Text, "`keys.former`")
 	in.reconfigure(t, func(config string) string {
-		return doctest.Replace(t, "signet.yaml", config, former, "", "revoked_kids: []", `revoked_kids: ["`+harness.KID(t, before)+`"]`)
+		return doctest.Replace(t, "signet.yaml", config, former, "")
 	})
 	in.Restart(t, in.host)
 

@@ -69,7 +69,7 @@ func TestDocumentedRemoval(t *testing.T) {
 		Run(t, "audit", "reconcile", "--config", staging.Config(0), "--vault-log", vault.AuditLog(t)).Want(t, 0)
 }
 
-// vaultInventory returns the sorted paths of all keys, policies, AppRoles, entities and tokens.
+// vaultInventory returns the sorted paths of all mounts, keys, policies, AppRoles, entities and tokens.
 func vaultInventory(t *testing.T, vault *harness.Vault) (paths []string) {
 	t.Helper()
 	for _, dir := range []string{"transit/keys", "sys/policies/acl", "auth/approle/role", "identity/entity/id", "auth/token/accessors"} {
@@ -77,6 +77,9 @@ func vaultInventory(t *testing.T, vault *harness.Vault) (paths []string) {
 		for _, name := range names {
 			paths = append(paths, fmt.Sprint(dir, "/", name))
 		}
+	}
+	for mount := range vault.Must(t, http.MethodGet, "sys/mounts", nil) {
+		paths = append(paths, "sys/mounts/"+mount)
 	}
 	slices.Sort(paths)
 	return paths

@@ -56,7 +56,7 @@ curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -
 
 	for what, pattern := range map[string]string{
 		"the new version":     `signet-es256 +2 +\S{43} +published`,
-		"the kids to revoke":  `revoked_kids`,
+		"the revoked kid":     `done: revocation list +\S{43}`,
 		"the user's session":  `stolen laptop`,
 		"the revoked session": `Sessions revoked: 1\.`,
 		"the published kid":   `"kid":"\S{43}"`,

@@ -1,7 +1,9 @@
 package manual
 
 import (
+	"fmt"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,6 +14,30 @@ import (
 	"signet/testutil/expect"
 	"signet/testutil/redistest"
 )
+
+func TestTamperingRunbookRestoresDeletedRevocations(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	harness.NeedProgram(t, "redis-tools", "redis-cli")
+	in := newIncident(t, false)
+	redis, token := in.Redis.Client, in.host.ClientCredentials(t, in.Demo)
+	position := func() string {
+		keys := redis.Keys(t.Context(), "signet:jti:log:*").Val()
+		return fmt.Sprint(redis.MGet(t.Context(), keys...).Val())
+	}
+	harness.Eventually(t, time.Minute, "Redis is trusted", func() bool { return in.host.Metric(t, "signet_redis_untrusted_servers") == 0 })
+	before := position()
+	in.host.Post(t, "/oauth2/revoke", in.Demo, url.Values{"token": {token}}).Want(t, http.StatusOK)
+	harness.Eventually(t, time.Minute, "the position passes the revocation", func() bool { return position() != before })
+	if err := redis.Del(t.Context(), fmt.Sprint("signet:jti:", harness.Claims(t, token)["jti"])).Err(); err != nil {
+		t.Fatal(err)
+	}
+	expect.Equal(t, "active after the tampering", in.host.Active(t, in.Demo, token), true)
+
+	in.term.run(t, in.page.Section(t, "Tampered Redis data").BlockWith(t, "UNLINK", "redis-cli", "redis-cli -u redis://"+in.Redis.Addr))
+
+	harness.Eventually(t, time.Minute, "the token is revoked again", func() bool { return !in.host.Active(t, in.Demo, token) })
+}
 
 func TestTamperingRunbookReplacesFalseRevocationTimes(t *testing.T) {
 	t.Parallel()
