@@ -25,7 +25,7 @@ func TestTamperingRunbookRestoresDeletedRevocations(t *testing.T) {
 		keys := redis.Keys(t.Context(), "signet:jti:log:*").Val()
 		return fmt.Sprint(redis.MGet(t.Context(), keys...).Val())
 	}
-	harness.Eventually(t, time.Minute, "Redis is trusted", func() bool { return in.host.Metric(t, "signet_redis_untrusted_servers") == 0 })
+	harness.Eventually(t, time.Minute, "Redis is trusted", func() bool { return in.host.Metric(t, "signet_redis_untrusted_servers", "") == 0 })
 	before := position()
 	in.host.Post(t, "/oauth2/revoke", in.Demo, url.Values{"token": {token}}).Want(t, http.StatusOK)
 	harness.Eventually(t, time.Minute, "the position passes the revocation", func() bool { return position() != before })
