@@ -55,16 +55,20 @@ func TestLogoutRunbook(t *testing.T) {
 			in.checkToken(t, access, "accepted")
 			in.attacker.refreshTokens = []string{stolen}
 			in.attacker.wantAccess(t, "access token, session")
-			var later string
+			var laterAccess, later string
 			logOut(in, t, func() {
 				harness.Eventually(t, time.Minute, "the replica knows the new version", func() bool {
 					return strings.Contains(in.host.Ops(t, "/metrics"), "\nsignet_mackey_version 2\n")
 				})
 				in.attacker.wantAccess(t, "access token, session") // a rotation alone logs out no user
-				_, later = in.host.StartSession(t, in.loginService, "user:bob")
+				laterAccess, later = in.host.StartSession(t, in.loginService, "user:bob")
 			})
 			in.attacker.wantAccess(t, "")
-			in.host.Refresh(t, in.loginService, later).Want(t, http.StatusOK)
+			if name == "command" { // its time also covers a login with the new version
+				in.checkToken(t, laterAccess, "rejected")
+			} else {
+				in.host.Refresh(t, in.loginService, later).Want(t, http.StatusOK)
+			}
 			in.checkToken(t, access, "rejected")
 			in.checkClients(t, in.page.Section(t, logoutSection))
 
