@@ -54,12 +54,17 @@ type options struct {
 	jsonPath string        // optional output file
 }
 
-func (o *options) includes(section string) bool { return o.only == "" || o.only == section }
+// includes reports whether to run a section. The logouts are also part of the tokens section,
+// which is all that `make bench-quick` runs.
+func (o *options) includes(section string) bool {
+	return o.only == "" || o.only == section || (o.only == "tokens" && section == "logouts")
+}
 
 const help = `Usage: bench [flags]
 
 Examples: make bench ARGS='-only tokens -json bench.json'
           make bench ARGS='-only tokens -connections 1,32,128 -rounds 15'
+          make bench ARGS='-only logouts'
           make bench ARGS='-only algorithms'
           make bench ARGS='-only mtls'
           make bench ARGS='-only sessions -sessions 1000000'
@@ -105,7 +110,7 @@ func newFlags(o *options, connections *string, progress io.Writer) *flag.FlagSet
 		_, _ = fmt.Fprintln(progress, help)
 		flags.PrintDefaults()
 	}
-	flags.StringVar(&o.only, "only", "", "run one section: tokens, algorithms, mtls, simulated (a 16-core Vault), audit (batched logs, against jq), month (a shared Vault's logs) or sessions (Redis)")
+	flags.StringVar(&o.only, "only", "", "run one section: tokens (with logouts), logouts, algorithms, mtls, simulated (a 16-core Vault), audit (batched logs, against jq), month (a shared Vault's logs) or sessions (Redis)")
 	flags.BoolVar(&o.tokens.quick, "quick", false, "run fewer, shorter rounds and do not enforce most targets (use -quick -h to see the resulting defaults)")
 	flags.StringVar(connections, "connections", *connections, "comma-separated connection counts for the tokens section; targets are defined for 1, 32, 128 and 512")
 	flags.IntVar(&o.tokens.rounds, "rounds", o.tokens.rounds, "number of interleaved rounds per measurement; the median is reported")
@@ -141,8 +146,8 @@ func parseOptions(args []string, progress io.Writer) (options, error) {
 	switch {
 	case flags.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
-	case !slices.Contains([]string{"", "tokens", "algorithms", "mtls", "simulated", "audit", "month", "sessions"}, o.only):
-		return o, errors.New("-only must be tokens, algorithms, mtls, simulated, audit, month or sessions")
+	case !slices.Contains([]string{"", "tokens", "logouts", "algorithms", "mtls", "simulated", "audit", "month", "sessions"}, o.only):
+		return o, errors.New("-only must be tokens, logouts, algorithms, mtls, simulated, audit, month or sessions")
 	case o.tokens.rounds < 1 || o.tokens.duration < 100*time.Millisecond:
 		return o, errors.New("-rounds must be at least 1 and -duration at least 100ms")
 	case o.sample < time.Minute:
@@ -166,6 +171,7 @@ func checkWritable(path string) error {
 // results holds the results of each section that was run.
 type results struct {
 	Tokens   *tokenResult  `json:"tokens,omitempty"`
+	Logouts  *logoutResult `json:"logouts,omitempty"`
 	Sessions []sessionStat `json:"sessions,omitempty"`
 	Audit    *auditResult  `json:"audit,omitempty"`
 	Month    *monthResult  `json:"month,omitempty"`
@@ -237,6 +243,11 @@ func (r *results) measureOnStack(ctx context.Context, o options, progress io.Wri
 			return err
 		}
 	}
+	if o.includes("logouts") {
+		if r.Logouts, err = benchLogouts(ctx, stack, o.tokens, progress); err != nil {
+			return err
+		}
+	}
 	if o.includes("sessions") {
 		if r.Sessions, err = benchSessions(ctx, stack.host("REDIS_URL"), o.sessions, progress); err != nil {
 			return err
@@ -249,6 +260,9 @@ func (r *results) print(out io.Writer) error {
 	var missed []error
 	if r.Tokens != nil {
 		missed = append(missed, r.Tokens.print(out))
+	}
+	if r.Logouts != nil {
+		missed = append(missed, r.Logouts.print(out))
 	}
 	if r.Audit != nil {
 		missed = append(missed, r.Audit.print(out))

@@ -25,7 +25,7 @@ type replica struct {
 // into an additional replica's configuration.
 var replacedSettings = regexp.MustCompile(`(?m)^(listen|ops|keeper|audit): .*\n`)
 
-// startReplica starts a replica and waits until it can sign. The edits are pairs of old and
+// startReplica starts a replica and waits until it is ready. The edits are pairs of old and
 // new strings, as for [strings.NewReplacer], and are applied to the replica's
 // configuration. The caller must stop the replica.
 func (s *stack) startReplica(ctx context.Context, name string, edits ...string) (*replica, error) {
@@ -49,9 +49,12 @@ func (s *stack) startReplica(ctx context.Context, name string, edits ...string) 
 	if r.wait, err = subprocess.Start(r.cmd); err != nil {
 		return nil, fmt.Errorf("starting the %s replica: %w", name, err)
 	}
-	if err := awaitOK(ctx, r.ops, rawRequest("GET /readyz/sign", r.ops, "Accept: */*", "")); err != nil {
-		r.stop()
-		return nil, fmt.Errorf("waiting for the %s replica: %w", name, err)
+	// /readyz waits for the revocation log, and /readyz/sign until the replica can sign.
+	for _, probe := range []string{"/readyz", "/readyz/sign"} {
+		if err := awaitOK(ctx, r.ops, rawRequest("GET "+probe, r.ops, "Accept: */*", "")); err != nil {
+			r.stop()
+			return nil, fmt.Errorf("waiting for the %s replica: %w", name, err)
+		}
 	}
 	return r, nil
 }

@@ -31,6 +31,7 @@ type round struct {
 	peak           int64              // Signet's peak memory, in bytes
 	batch          float64            // signatures per request from Signet to Vault
 	rejected       float64            // fraction of responses with status 503
+	auditBytes     float64            // added to Vault's audit log per logout
 }
 
 // maxRejected is the largest fraction of 503 responses that a valid round may have. A few

@@ -23,6 +23,8 @@ import (
 type Config struct {
 	// Addr is the server's host:port.
 	Addr string
+	// OtherAddrs lists further servers. The connections are spread evenly over all servers.
+	OtherAddrs []string
 	// TLS enables TLS if it is not nil. Handshakes complete before the warm-up.
 	TLS *tls.Config
 	// Connections is the number of concurrent connections.
@@ -60,8 +62,9 @@ const drainTimeout = 30 * time.Second
 // arrives during the measured period, even if its request was sent during the warm-up.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	conns := make([]*conn, cfg.Connections)
+	addrs := append([]string{cfg.Addr}, cfg.OtherAddrs...)
 	for i := range conns {
-		c, err := dial(ctx, cfg.Addr, cfg.TLS, cfg.Warmup+cfg.Duration+drainTimeout)
+		c, err := dial(ctx, addrs[i%len(addrs)], cfg.TLS, cfg.Warmup+cfg.Duration+drainTimeout)
 		if err != nil {
 			return Result{}, err
 		}
@@ -206,10 +209,27 @@ func (c *conn) roundTrip(request []byte) ([]byte, error) {
 
 // Once sends one request on a new connection and returns the response body.
 func Once(ctx context.Context, addr string, request []byte) ([]byte, error) {
+	bodies, err := Each(ctx, addr, [][]byte{request})
+	if err != nil {
+		return nil, err
+	}
+	return bodies[0], nil
+}
+
+// Each sends the requests in turn on one new connection and returns the response bodies.
+func Each(ctx context.Context, addr string, requests [][]byte) (bodies [][]byte, err error) {
 	c, err := dial(ctx, addr, nil, drainTimeout)
 	if err != nil {
 		return nil, err
 	}
 	defer c.close()
-	return c.roundTrip(request)
+
+	for _, request := range requests {
+		body, err := c.roundTrip(request)
+		if err != nil {
+			return nil, err
+		}
+		bodies = append(bodies, slices.Clone(body))
+	}
+	return bodies, nil
 }

@@ -189,3 +189,28 @@ func readLast(stream string) (status int, body string, err error) {
 		}
 	}
 }
+
+func TestConnectionsAreSpreadOverServers(t *testing.T) {
+	t.Parallel()
+	var connections [2]atomic.Int64
+	counter := func(i int) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Query().Get("last") == "" { // a connection's first request
+				connections[i].Add(1)
+			}
+			_, _ = fmt.Fprint(w, "x")
+		}
+	}
+	cfg := configFor(t, counter(0))
+	cfg.OtherAddrs, cfg.Connections = []string{configFor(t, counter(1)).Addr}, 4
+
+	if _, err := Run(t.Context(), cfg); err != nil {
+		t.Fatal(err)
+	}
+
+	for i := range connections {
+		if got := connections[i].Load(); got != 2 {
+			t.Errorf("server %d got %d connections, want 2", i, got)
+		}
+	}
+}
