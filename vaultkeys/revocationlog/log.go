@@ -188,7 +188,15 @@ func (l *Log) writeAll() {
 
 		group, entries := l.nextGroup()
 		ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
-		head, err := l.updateHead(ctx, func(s *segment) error { return l.add(ctx, s, group, entries) })
+		attempts := 0
+		head, err := l.updateHead(ctx, func(s *segment) error {
+			// Count the interval from the last attempt. Otherwise, busy replicas that have
+			// conflicted once would conflict again in every interval.
+			if attempts++; attempts > 1 {
+				l.lastWrite = time.Now()
+			}
+			return l.add(ctx, s, group, entries)
+		})
 		cancel()
 		more = l.finishGroup(group, entries, head, err)
 	}

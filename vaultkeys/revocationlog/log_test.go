@@ -207,6 +207,30 @@ func TestCallersShareTenWritesASecond(t *testing.T) {
 	})
 }
 
+func TestBusyReplicasStopConflicting(t *testing.T) {
+	run(t, func(f *fixture) {
+		const replicas, writesEach = 8, 50
+		f.vault.Hook(func(context.Context, string, string) { time.Sleep(time.Millisecond) })
+		var wg sync.WaitGroup
+		for range replicas {
+			log := f.open()
+			wg.Go(func() {
+				for range writesEach {
+					if _, err := log.Append(f.t.Context(), Change{}); err != nil {
+						f.t.Error(err)
+					}
+				}
+			})
+		}
+		wg.Wait()
+
+		const writes = replicas * writesEach
+		if conflicts := f.vault.Calls("write", path+"/head") - writes; conflicts > writes/4 {
+			f.t.Errorf("got %d conflicts in %d writes, want at most %d", conflicts, writes, writes/4)
+		}
+	})
+}
+
 func TestRepeatedEntryTakesNoRoom(t *testing.T) {
 	run(t, func(f *fixture) {
 		first := f.add(time.Hour, "a")
