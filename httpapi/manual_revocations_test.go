@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"errors"
 	"net/http"
 	"regexp"
 	"strings"
@@ -88,6 +89,9 @@ func (s *sessionSite) revoke(r siteRevocation, v *userVisit) {
 	case r.target == "":
 		s.macKeys.Rotate()
 		s.macKeys.Retire(2)
+		if err := errors.Join(s.guard.RecordLogoutAll(s.t.Context(), s.now())); err != nil {
+			s.t.Fatal(err)
+		}
 	case r.body == "":
 		s.must(s.call(r.caller, http.MethodDelete, fill(r.target), ""))
 	default:
@@ -116,6 +120,7 @@ func checkReach(t *testing.T, r siteRevocation, sessions, otherTokens, idTokens 
 			"The user's at that client": h.user == "alice" && h.client == r.client,
 			"The user's":                h.user == "alice",
 			"The client's":              h.client == r.client,
+			"Every user's":              true,
 			"All":                       true,
 		}[cell]
 		if !ok {

@@ -166,10 +166,10 @@ vulnerabilities: ## run govulncheck on the main module, without its tests, again
 
 ##@ Benchmarks
 
-bench: build devstack ## benchmark tokens, algorithms, sessions and the audit (about 20 minutes; ARGS=-h for options)
+bench: build devstack ## benchmark tokens, logouts, algorithms, sessions and the audit (about 20 minutes; ARGS=-h for options)
 	$(STATIC) $(GO) build -o bin/bench ./integration/tools/bench && bin/bench $(ARGS)
 
-bench-quick: build devstack ## benchmark only tokens, for two minutes, without enforcing most performance targets
+bench-quick: build devstack ## benchmark only tokens and logouts, for two minutes, without enforcing most performance targets
 	$(STATIC) $(GO) build -o bin/bench ./integration/tools/bench && bin/bench -quick -only tokens $(ARGS)
 
 ##@ Generated files

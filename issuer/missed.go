@@ -16,7 +16,7 @@ var (
 
 // Missed explains why a revocation for o ended no session, if the cause must be a mistake. It
 // returns nil for a possible user who has no session, and for a client that has been removed.
-// The remembers function reports whether a client has ever authenticated.
+// The remembers function reports whether a client was configured once.
 func Missed(ctx context.Context, registry *clients.Registry, remembers func(context.Context, string) (bool, error), o refresh.Owner) error {
 	neverKnown := func(id string) bool {
 		if _, listed := registry.Lookup(id); listed || len(registry.Errors()) > 0 {

@@ -47,14 +47,18 @@ func (u *ClientUses) key(c ClientCredential) string {
 	return u.prefix + "seen:client:" + c.Client + " " + c.Credential
 }
 
-// clientKey returns the key for a client's last use of any credential.
-func (u *ClientUses) clientKey(id string) string { return u.key(ClientCredential{Client: id}) }
+// Remember notes that the clients are configured, as a use without a credential.
+func (u *ClientUses) Remember(ids []string) {
+	for _, id := range ids {
+		u.Record(id, "", "")
+	}
+}
 
-// Remembers reports whether a client has authenticated in the last two years. It may have been
+// Remembers reports whether a client was configured in the last two years. It may have been
 // removed since.
 func (u *ClientUses) Remembers(ctx context.Context, id string) (bool, error) {
-	n, err := u.client.Exists(ctx, u.clientKey(id)).Result()
-	return n > 0, unavailable("looking for a client's last use", err)
+	n, err := u.client.Exists(ctx, u.key(ClientCredential{Client: id})).Result()
+	return n > 0, unavailable("looking for a removed client", err)
 }
 
 // sinceKey returns the Redis key that holds the time at which tracking began, in Unix
@@ -144,9 +148,7 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(due)), useBatchSize) {
 		pipeline := u.client.Pipeline()
 		for _, c := range batch {
-			for _, key := range []string{u.key(c), u.clientKey(c.Client)} {
-				pipeline.Eval(ctx, storeUseScript, []string{key}, due[c].At.UnixMilli(), due[c].From, maxTimestamp, usageTTL.Milliseconds())
-			}
+			pipeline.Eval(ctx, storeUseScript, []string{u.key(c)}, due[c].At.UnixMilli(), due[c].From, maxTimestamp, usageTTL.Milliseconds())
 		}
 		if _, err := pipeline.Exec(ctx); err != nil {
 			return unavailable("storing client last-use times", err)

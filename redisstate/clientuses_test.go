@@ -109,7 +109,7 @@ func TestClientUsesRememberClient(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, client redis.UniversalClient) {
 		uses, id := stateOf(client).ClientUses, uniqueName(t)
-		uses.Record(id, "secret", "10.0.0.1")
+		uses.Remember([]string{id})
 		storeUses(t, uses)
 
 		for id, want := range map[string]bool{id: true, id + "x": false} {

@@ -106,8 +106,9 @@ func (f *fakeVault) Write(_ context.Context, path string, in, out any) (vaultapi
 		return vaultapi.Meta{}, nil
 	}
 	f.store(path, body)
-	if strings.Contains(path, "/data/") { // a KV engine of version 2
-		return vaultapi.Meta{}, recode(map[string]int{"version": len(f.writes)}, out)
+	if options, isKV := body["options"].(map[string]any); isKV && strings.Contains(path, "/data/") {
+		version, _ := options["cas"].(float64)
+		return vaultapi.Meta{}, recode(map[string]float64{"version": version + 1}, out)
 	}
 	return vaultapi.Meta{}, nil
 }

@@ -3,9 +3,13 @@ package keyscmd
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"signet/cmd/signet/internal/clitest"
+	"signet/redisconn"
+	"signet/redisstate"
 	"signet/testutil/expect"
+	"signet/testutil/redistest"
 	"signet/vaultkeys/revocationlog"
 )
 
@@ -18,6 +22,15 @@ func (f *keysFixture) loggedKIDs(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	return head.KIDs()
+}
+
+// recordUse counts a token for kid, as a replica does.
+func (f *keysFixture) recordUse(t *testing.T, kid string) {
+	t.Helper()
+	client := redistest.Open(t, redisconn.Config{Addresses: []string{f.Redis.Addr()}, Timeout: time.Minute})
+	if err := redisstate.New(redisstate.StateConfig{Redis: client}).Uses.Add(t.Context(), kid, redisstate.KIDUse{Issued: 1}); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestKeysRevokeSaysWhichStoreLacksKID(t *testing.T) {

@@ -35,7 +35,7 @@ issuers: [{name: okta, issuer: "https://okta.example.com"}]
 		"many patterns":         {login + tenants.String(), "--subject bob", failure, "t08:*, t09:* and 91 more"},
 		"no patterns":           {"clients: []", "--subject bob", failure, "no client has a subject pattern"},
 		"wrong client":          {login + others, "--subject user:bob --client portal", failure, `client "portal" cannot have tokens`},
-		"unknown client":        {login, "--client logn", failure, "has never authenticated"},
+		"unknown client":        {login, "--client logn", failure, "does not remember it"},
 		"rejected entry":        {login + "  - {id: x, a: b}\n", "--subject bob", warning, "not checked"},
 		"unreadable clients":    {"clients: [", "--subject bob", warning, "not checked"},
 		"wildcard":              {login, "--subject user:*", failure, "not a wildcard"},
