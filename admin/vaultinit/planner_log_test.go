@@ -84,7 +84,7 @@ func TestUnreadableLogIsReplaced(t *testing.T) {
 
 	out := mustRun(t, f, nil)
 
-	wantWrites(t, f, logHead)
+	wantWrites(t, f, logHead, "signet-revocations/data/log/0")
 	if want := "Redis now has the only copy"; !strings.Contains(out, want) {
 		t.Errorf("the report lacks %q:\n%s", want, out)
 	}
