@@ -165,7 +165,7 @@ func TestRevokeAtTwoSites(t *testing.T) {
 		{"one command", 1, func(kid string) { revoke(kid, berlin, paris).Want(t, 0, "is now the signing version") }},
 		{"one site's Redis is unreachable", 2, func(kid string) {
 			stack.RedisLink.Cut()
-			revoke(kid, berlin, paris).Want(t, 1, "is now the signing version", "NOT ON THE REVOCATION LIST", kid)
+			revoke(kid, berlin, paris).Want(t, 1, "is now the signing version", "replicas learn of it from Vault", kid)
 			stack.RedisLink.Restore()
 			revoke(kid, berlin, paris).Want(t, 0)
 		}},

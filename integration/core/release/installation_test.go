@@ -34,7 +34,8 @@ type replica struct {
 }
 
 // An installation is a deployment that was set up by the released binary. It has two
-// replicas: "release" runs that binary, and "head" runs the current one.
+// replicas: "release" runs that binary, and "head" runs the current one. The head is not ready
+// until upgradeVault has run.
 type installation struct {
 	*harness.Stack
 
@@ -66,7 +67,6 @@ func install(t *testing.T) *installation {
 	i.Binary = i.head.binary // for StartSignet
 	i.head.Signet = i.StartSignet(t)
 	i.head.client = i.Demo
-	i.head.WaitReady(t)
 	return i
 }
 

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -27,7 +26,9 @@ func TestLongMixedVersions(t *testing.T) {
 	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	i := install(t)
-	t.Run("vault init and vault check accept the release's setup", i.checkVault)
+	if !t.Run("vault init upgrades the release's setup and logs no one out", i.upgradeVault) {
+		return
+	}
 	i.runBothWays(t, "both replicas publish a rotated key", i.checkRotation)
 	i.runBothWays(t, "tokens are active at the other replica", i.checkTokens)
 	i.runBothWays(t, "sessions can be refreshed at either replica", i.checkSession)
@@ -38,7 +39,7 @@ func TestLongMixedVersions(t *testing.T) {
 	t.Run("both replicas sign with the rotated keys", i.checkRotatedKeysSign)
 	i.runBothWays(t, "revoked key is dropped by the other replica", i.checkRevokedKey)
 	t.Run("tokens and sessions survive upgrade and rollback", i.checkUpgradeAndRollback)
-	t.Run("both binaries reconcile the mixed records", i.checkRecords)
+	t.Run("the mixed records reconcile", i.checkRecords)
 	t.Run("the release's users.acl allows every command used", i.checkRedisACL)
 }
 
@@ -51,13 +52,23 @@ func (i *installation) runBothWays(t *testing.T, name string, check func(t *test
 	})
 }
 
-// checkVault runs the current `signet vault init --dry-run` and `signet vault check`
-// against a Vault that the release initialized.
-func (i *installation) checkVault(t *testing.T) {
-	plan := i.run(t, i.head.binary, "vault", "init", "--dry-run")
-	for _, change := range regexp.MustCompile("(?m)^would .*").FindAllString(plan, -1) {
-		t.Errorf("unexpected change: vault init %s", change)
-	}
+// upgradeVault runs the current `signet vault init` against a Vault that the release initialized,
+// while both replicas are running.
+func (i *installation) upgradeVault(t *testing.T) {
+	_, token := i.release.StartSession(t, i.Demo, "user:early")
+	harness.Eventually(t, maxWait, "the head names the command", func() bool {
+		return i.head.Probe("/livez") != 0 && strings.Contains(i.head.Ops(t, "/readyz"), "signet vault init")
+	})
+	expect.Equal(t, "status of /readyz", i.head.Probe("/readyz"), http.StatusServiceUnavailable)
+	verify(t, i.release, i.head.ClientCredentials(t, i.Demo))
+	i.head.WithoutRetries().Refresh(t, i.Demo, token).Want(t, http.StatusServiceUnavailable)
+
+	i.run(t, i.head.binary, "vault", "init")
+
+	i.head.WaitReady(t)
+	_, token = i.refresh(t, i.release, token)
+	i.refresh(t, i.head, token)
+	i.run(t, i.head.binary, "vault", "init", "--dry-run", "--exit-code")
 	i.run(t, i.head.binary, "vault", "check") // fails on any finding
 }
 
@@ -300,9 +311,17 @@ func (i *installation) checkRecords(t *testing.T) {
 	if n := strings.Count(string(text), `"event":"start"`); n != 3 {
 		t.Errorf("%d processes wrote to %s, want 3 (release, head, release)", n, i.Records(0))
 	}
-	for _, binary := range []string{i.head.binary, i.release.binary} {
-		// The command fails on any finding.
-		i.run(t, binary, "audit", "reconcile", "--vault-log", i.Vault.AuditLog(t), "--records", i.Records(0), "--records", i.Records(1))
+	args := []string{"audit", "reconcile", "--vault-log", i.Vault.AuditLog(t), "--records", i.Records(0), "--records", i.Records(1)}
+	i.run(t, i.head.binary, args...) // fails on any finding
+
+	// The changelog therefore has the audit host upgraded first.
+	var report struct{ Findings []struct{ Kind string } }
+	old := harness.Command{Program: i.release.binary, VaultToken: i.Vault.RootToken}.Run(t, append(args, "-o", "json", "--config", i.Config(0))...)
+	if err := json.Unmarshal([]byte(old.Stdout), &report); err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range report.Findings {
+		expect.Equal(t, "finding of the release's auditor", f.Kind, "policy_changed")
 	}
 }
 

@@ -129,7 +129,7 @@ func TestClientLastUse(t *testing.T) {
 	}
 	admin := redis.NewClient(&redis.Options{Addr: addr, Username: "admin", Password: password})
 	t.Cleanup(func() { _ = admin.Close() })
-	if keys := admin.Keys(t.Context(), "signet:seen:client:*").Val(); len(keys) != len(want) {
+	if keys := admin.Keys(t.Context(), "signet:seen:client:* ?*").Val(); len(keys) != len(want) {
 		t.Errorf("got Redis keys %q, want one per credential used", keys)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // These constants list the requests that succeed in each state. Every other request that
 // servedRequests sends receives a 503.
 const (
-	withoutVault = "JWKS, metadata, introspection, revocation, session listing, /livez, /readyz"
+	withoutVault = "JWKS, metadata, introspection, session listing, /livez, /readyz"
 	withoutRedis = "JWKS, metadata, client_credentials, user token, /livez, /readyz"
 	// withoutKeys applies to a replica that has not loaded any keys yet.
 	withoutKeys = "metadata, /livez"
@@ -59,10 +59,6 @@ func TestOutages(t *testing.T) {
 		"Redis is unreachable": {
 			begin: stack.RedisLink.Cut, end: stack.RedisLink.Restore,
 			running: withoutRedis, starting: withoutRedis,
-		},
-		"Redis is unreachable, new replica requires the revocation list": {
-			begin: stack.RedisLink.Cut, end: stack.RedisLink.Restore,
-			running: withoutRedis, starting: withoutKeys, settings: "require_revoked_list: true, ",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

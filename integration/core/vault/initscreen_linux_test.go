@@ -56,6 +56,6 @@ func TestInitScreenHasWhatThePipeHas(t *testing.T) {
 	screen = onTerminal(t, second, "vault", "init")
 
 	_, advice, _ := strings.Cut(piped, "\n\n")
-	expect.Equal(t, "rows in the pipe", strings.Count(piped, "present "), 10)
-	expect.Equal(t, "screen of vault init", strings.Fields(screen), strings.Fields(advice+"10 already present; --dry-run lists each one"))
+	expect.Equal(t, "rows in the pipe", strings.Count(piped, "present "), 12)
+	expect.Equal(t, "screen of vault init", strings.Fields(screen), strings.Fields(advice+"12 already present; --dry-run lists each one"))
 }

@@ -167,9 +167,9 @@ func (s *policySuite) testSecondRun(t *testing.T) {
 		}
 	}
 
-	// The nine resources besides the rings are the transit engine, the MAC key, four
-	// policies, the AppRole auth method and two roles.
-	want := len(ringConfigs()) + 9
+	// The resources besides the rings are the transit engine, the KV engine and its settings, the
+	// MAC key, four policies, the AppRole auth method and two roles.
+	want := len(ringConfigs()) + 11
 	if n := strings.Count(out.String(), "present "); n != want {
 		t.Errorf("got %d resources present, want %d:\n%s", n, want, out.String())
 	}

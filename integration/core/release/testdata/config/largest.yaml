@@ -53,7 +53,5 @@ refresh:
   grace: 87600h
   idle: 87600h
   absolute: 87600h
-  replicas_ack: 5
-  accept_rollback_until: 2026-01-31T15:04:05+01:00
 clients: {file: clients.yaml}
 audit: {stdout: true, file: records/issuance.jsonl, fsync: always, replica: signet-1}

@@ -13,5 +13,5 @@ keeper: {vault: {auth: {method: token, token: {env: HOME}}}, trim_after: 24h}
 signing: {in_flight: 1, batch_max: 1, queue_max: 4, verify: one}
 redis: {addresses: ["127.0.0.1:7000", "127.0.0.1:7001"], cluster: true, insecure: true, password: {env: HOME}}
 tokens: {ttl: 1s}
-refresh: {grace: 0s, idle: 1s, absolute: 1s, replicas_ack: 0}
+refresh: {grace: 0s, idle: 1s, absolute: 1s}
 audit: {stdout: false, file: issuance.jsonl, fsync: no}
