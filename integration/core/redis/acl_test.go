@@ -15,10 +15,10 @@ import (
 // clusterGrants lists the ACL rules that the signet user needs only with Redis Cluster.
 var clusterGrants = []string{"+cluster|slots", "+cluster|info", "+asking"}
 
-// TestACLIsSufficientAndMinimal checks that the signet user in users.acl can do everything
-// that Signet needs on a replicated server, and that removing any one rule causes a command
-// to be denied. The rules in clusterGrants are exempt from the second check, because
-// TestCluster covers them.
+// TestACLIsSufficientAndMinimal checks that the signet user can do everything that Signet needs
+// on a replicated server, with the current users.acl and with the previous release's. Removing
+// any one current rule must cause a denial, except for those in clusterGrants, which TestCluster
+// covers.
 func TestACLIsSufficientAndMinimal(t *testing.T) {
 	t.Parallel()
 	// A sync delay of 0 lets the replica sync immediately.
@@ -38,18 +38,19 @@ func TestACLIsSufficientAndMinimal(t *testing.T) {
 		t.Errorf("replica user was denied %v", denied)
 	}
 
-	const replicas = 1
 	try := func() ([]string, error) {
 		client := open("signet")
 		defer func() { _ = client.Close() }()
 		resetDenials(t, admin)
-		err := runAllOperations(t.Context(), client, replicas)
+		err := runAllOperations(t.Context(), client)
 		return readDenials(t, admin, "signet"), err
 	}
 
 	requireNoDenials(t, try)
-	rules := userRules(t, readWithPasswords(t, currentFiles+"/users.acl"), "signet")
+	setRules(t, admin, "signet", userRules(t, readWithPasswords(t, releasedFiles+"/users.acl"), "signet"))
+	requireNoDenials(t, try)
 
+	rules := userRules(t, readWithPasswords(t, currentFiles+"/users.acl"), "signet")
 	for _, rule := range filterGrants(rules) {
 		setRules(t, admin, "signet", withoutRule(rules, rule))
 		if slices.Contains(clusterGrants, rule) {

@@ -12,9 +12,9 @@ import (
 )
 
 // TestCluster runs three masters with one replica each, using redis.conf, users.acl and
-// mutual TLS. It checks that the signet user's ACL rules are sufficient and that every rule
-// in clusterGrants is needed. It also tests revocation while the replicas are stalled and
-// while a slot is being migrated.
+// mutual TLS. It checks that the signet user's ACL rules are sufficient, as are the previous
+// release's, and that every rule in clusterGrants is needed. It also tests revocation while a
+// slot is being migrated.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	install := newInstallation(t, currentFiles)
@@ -25,19 +25,20 @@ func TestCluster(t *testing.T) {
 	// The client uses these two seed nodes to discover the others.
 	config := install.signetConfig(c.Masters[0].Addr, c.Masters[1].Addr)
 	config.Cluster = true
-	const replicas = 1
 	try := func() (denied []string, err error) {
 		client := redistest.Open(t, config)
 		defer func() { _ = client.Close() }()
 		for _, n := range c.Nodes() {
 			resetDenials(t, n.Admin)
 		}
-		err = runAllOperations(t.Context(), client, replicas)
+		err = runAllOperations(t.Context(), client)
 		for _, n := range c.Nodes() {
 			denied = append(denied, readDenials(t, n.Admin, "signet")...)
 		}
 		return denied, err
 	}
+	requireNoDenials(t, try)
+	setRulesInCluster(t, c, userRules(t, readWithPasswords(t, releasedFiles+"/users.acl"), "signet"))
 	requireNoDenials(t, try)
 
 	// Remove each rule in clusterGrants in turn.
@@ -51,11 +52,6 @@ func TestCluster(t *testing.T) {
 	}
 	setRulesInCluster(t, c, rules)
 
-	var replicaProcesses []*redistest.Process
-	for _, replicas := range c.Replicas {
-		replicaProcesses = append(replicaProcesses, replicas[0].Process)
-	}
-	testRevocationWithoutReplicas(t, redistest.Open(t, config), replicaProcesses...)
 	testSlotMigration(t, c, redistest.Open(t, config), rules)
 }
 
@@ -71,7 +67,7 @@ func setRulesInCluster(t *testing.T, c *redistest.Cluster, rules []string) {
 // during slot migration, when the client must follow an ASK redirect.
 func testSlotMigration(t *testing.T, c *redistest.Cluster, client redis.UniversalClient, rules []string) {
 	t.Helper()
-	store := newStore(client, 1)
+	store := newStore(client)
 	token, session := mustLogin(t, store)
 	from, slot := c.Owner(t, "signet:s:"+session.SID)
 	to := (from + 1) % len(c.Masters)

@@ -24,8 +24,7 @@ func TestFailoverUnderReleasedACLs(t *testing.T) {
 			s := startSentinels(t, releasedFiles)
 			old, next := s.servers[0], s.servers[1]
 			client := redistest.Open(t, s.config)
-			// Only the acknowledged store waits for the replica.
-			store, acknowledged := newStore(client, 0), newStore(client, 1)
+			store := newStore(client)
 			type user struct {
 				token   string
 				session refresh.Session
@@ -34,14 +33,16 @@ func TestFailoverUnderReleasedACLs(t *testing.T) {
 				token, session := mustLogin(t, store)
 				return user{token, session}
 			}
-			logout := func(store *refresh.Store, u user) {
+			logout := func(u user) {
 				testutil.PollUntil(t, time.Minute, "the logout is confirmed", func() bool {
 					_, err := store.Revoke(t.Context(), u.session.SID, refresh.Owner{})
 					return err == nil
 				})
 			}
 			loggedInBefore, loggedOutBefore, loggedOutAfter := login(), login(), login()
-			logout(acknowledged, loggedOutBefore) // replication is ordered, so this covers the logins
+			logout(loggedOutBefore)
+			old.do(t, "SET", "marker", "1") // replication is ordered, so this follows the writes above
+			testutil.PollUntil(t, time.Minute, "the replica has the marker", func() bool { return next.admin.Exists(t.Context(), "marker").Val() == 1 })
 			s.waitForSubscriber(t)
 
 			// Sentinel would soon demote the old primary and disconnect its clients, which
@@ -52,7 +53,7 @@ func TestFailoverUnderReleasedACLs(t *testing.T) {
 				return strings.Contains(client.Info(t.Context(), "server").Val(), "tcp_port:"+next.Port)
 			})
 			loggedInAfter := login()
-			logout(store, loggedOutAfter)
+			logout(loggedOutAfter)
 			old.do(t, "SET", "still-writable", "1")
 			old.do(t, "REPLICAOF", "127.0.0.1", next.Port)
 			old.waitUntilReplicating(t)

@@ -37,7 +37,7 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	client, setConfig := startWithACL(t)
-	store := newStore(client, 0)
+	store := newStore(client)
 
 	revokeAll := func(o refresh.Owner) func(*refresh.Session, string) error {
 		return func(*refresh.Session, string) error {
@@ -114,7 +114,7 @@ func TestRevokeTokenAndKeyWhenRedisIsFull(t *testing.T) {
 	if err := state.Denied.Deny(ctx, "jti", time.Minute); err != nil {
 		t.Errorf("revoking a token: %v", err)
 	}
-	if denied, err := newStore(client, 0).Denied(ctx, refresh.AccessToken{ID: "jti", Subject: subject, ClientID: clientID}); err != nil || !denied {
+	if denied, err := newStore(client).Denied(ctx, refresh.AccessToken{ID: "jti", Subject: subject, ClientID: clientID}); err != nil || !denied {
 		t.Errorf("Denied = %v, %v, want true", denied, err)
 	}
 	const kid = "PC4QlcUYcW5I5nWsWfnfFQcGwWfIkPFwQbs0nrRcLlE"
@@ -142,7 +142,7 @@ func TestKeyMetadataIsStoredWhenRedisIsFull(t *testing.T) {
 	client, setConfig := startWithACL(t)
 	setConfig("maxmemory", "1")
 	for range 2 { // the keys exist in the second round
-		if err := runStateOperations(t.Context(), client, 0); err != nil {
+		if err := runStateOperations(t.Context(), client); err != nil {
 			t.Fatal(err)
 		}
 	}

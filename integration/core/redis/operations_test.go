@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,6 +16,8 @@ import (
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/testutil"
+	"signet/vaultkeys/revocationlog"
+	"signet/vaultkeys/vaulttest"
 )
 
 const (
@@ -23,24 +26,30 @@ const (
 	ring     = "signet-es256"
 )
 
-// runAllOperations runs the session, login, state and startup operations and joins their
-// errors. The replicas argument is the number of Redis replicas that must acknowledge each
-// revocation.
-func runAllOperations(ctx context.Context, client redis.UniversalClient, replicas int) error {
+// runAllOperations runs the operations of replicas and commands with a client that has made no
+// request yet, and joins their errors.
+func runAllOperations(ctx context.Context, client redis.UniversalClient) error {
 	return errors.Join(
-		runSessionOperations(ctx, client, replicas),
-		runLoginOperations(ctx, client, replicas),
-		runStateOperations(ctx, client, replicas),
-		restoreRevocations(ctx, client),
-		checkServer(ctx, client, replicas),
+		runGuardOperations(ctx, client), // first, because a guard must see every connection
+		runSessionOperations(ctx, client),
+		runLoginOperations(ctx, client),
+		keepRetryInGrace(ctx, client),
+		runStateOperations(ctx, client),
+		checkServer(ctx, client),
 	)
 }
 
-// newStore returns a session store whose revocations wait for Redis replicas.
-func newStore(client redis.UniversalClient, replicas int) *refresh.Store {
+// newStore returns a session store that has no revocation log.
+func newStore(client redis.UniversalClient) *refresh.Store { return newGuardedStore(client, nil) }
+
+func newGuardedStore(client redis.UniversalClient, guard *redisstate.Guard) *refresh.Store {
 	return refreshtest.New(refresh.Config{
-		Redis: client, Keys: refreshtest.NewKeys(), Grace: time.Minute, ReplicasAck: replicas, Timeout: 2 * time.Second,
-		Logger: slog.New(slog.DiscardHandler),
+		Redis:   client,
+		Guard:   guard,
+		Keys:    refreshtest.NewKeys(),
+		Grace:   time.Minute,
+		Timeout: 2 * time.Second,
+		Logger:  slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -75,8 +84,8 @@ func isActive(t *testing.T, store *refresh.Store, token string) bool {
 
 // runSessionOperations calls the methods of a refresh.Store, except those for IdP logins,
 // and returns all errors.
-func runSessionOperations(ctx context.Context, client redis.UniversalClient, replicas int) error {
-	store := newStore(client, replicas)
+func runSessionOperations(ctx context.Context, client redis.UniversalClient) error {
+	store := newStore(client)
 	var errs []error
 	collect := func(operation string, err error) {
 		if err != nil {
@@ -125,8 +134,8 @@ func runSessionOperations(ctx context.Context, client redis.UniversalClient, rep
 
 // runLoginOperations links a session to an IdP login, logs the user out, and returns all
 // errors.
-func runLoginOperations(ctx context.Context, client redis.UniversalClient, replicas int) error {
-	store := newStore(client, replicas)
+func runLoginOperations(ctx context.Context, client redis.UniversalClient) error {
+	store := newStore(client)
 	_, session, err := createSession(ctx, store)
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
@@ -139,46 +148,110 @@ func runLoginOperations(ctx context.Context, client redis.UniversalClient, repli
 	return errors.Join(addErr, revokeErr, checkErr)
 }
 
-// restoreRevocations makes every kind of revocation, undoes those whose keys it knows, and has
-// a restorer repeat them.
-func restoreRevocations(ctx context.Context, client redis.UniversalClient) error {
+// runGuardOperations makes every kind of revocation and undoes two of them. The guard must then
+// restore both from the log.
+func runGuardOperations(ctx context.Context, client redis.UniversalClient) error {
+	logger := slog.New(slog.DiscardHandler)
+	log := revocationlog.New(revocationlog.Config{
+		Vault:         vaulttest.New(nil),
+		Path:          "signet-revocations/data/log",
+		Logger:        logger,
+		WriteInterval: time.Millisecond,
+	})
 	state := redisstate.New(redisstate.StateConfig{Redis: client})
-	restorer := state.Restorer(redisstate.RestorerConfig{Logger: slog.New(slog.DiscardHandler)})
-	store := refreshtest.New(refresh.Config{Redis: client, Keys: refreshtest.NewKeys(), Restorer: restorer})
+	guard := state.Guard(redisstate.GuardConfig{Log: log, Logger: logger})
+	store := newGuardedStore(client, guard)
+	if err := guard.Sync(ctx); err != nil {
+		return fmt.Errorf("first sync: %w", err)
+	}
+
 	token, session, err := createSession(ctx, store)
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
 	id := session.SID
-	record := client.Get(ctx, "signet:s:"+id).Val()
+	record, readErr := client.Get(ctx, "signet:s:"+id).Result()
+	_, loginErr := store.AddLogin(ctx, &session, refresh.Login{Names: []string{"login:" + id}, SignedAt: time.Now()})
 	_, tokenErr := store.RevokeToken(ctx, token, clientID)
 	_, _, ownerErr := store.RevokeAll(ctx, refresh.Owner{Subject: id})
 	_, logoutErr := store.RevokeLogin(ctx, "login:"+id, time.Now())
-	_, repeatErr := store.RepeatRevokeAll(ctx, refresh.Owner{ClientID: id}, time.Now(), 0)
-	err = errors.Join(tokenErr, ownerErr, logoutErr, repeatErr, state.Denied.Deny(ctx, id, time.Minute),
-		client.Set(ctx, "signet:s:"+id, record, time.Minute).Err(), client.PExpire(ctx, "signet:jti:"+id, 0).Err())
-	if n := restorer.Sync(ctx); n > 0 {
-		return errors.Join(err, fmt.Errorf("%d revocations were not restored", n))
+	denyErr := state.Denied.Deny(ctx, id, time.Minute)
+	logErr, redisErr := guard.RecordLogoutAll(ctx, time.Now().Add(-time.Hour)) // before every session
+	if err := errors.Join(readErr, loginErr, tokenErr, ownerErr, logoutErr, denyErr, logErr, redisErr); err != nil {
+		return fmt.Errorf("revoke: %w", err)
 	}
-	return err
+
+	// The cursors are still before these revocations, as they would be in an older copy of Redis.
+	err = errors.Join(client.Set(ctx, "signet:s:"+id, record, time.Minute).Err(), client.PExpire(ctx, "signet:jti:"+id, 0).Err())
+	if err := errors.Join(err, guard.Sync(ctx), guard.Observe(ctx)); err != nil {
+		return fmt.Errorf("catch up: %w", err)
+	}
+	for _, access := range []refresh.AccessToken{{SID: id}, {ID: id}} {
+		access.Subject, access.ClientID, access.IssuedAt = "user:restored", "restored", time.Now()
+		denied, err := store.Denied(ctx, access)
+		if err != nil {
+			return fmt.Errorf("check a restored revocation: %w", err)
+		}
+		if !denied {
+			return fmt.Errorf("the revocation of %+v was not restored", access)
+		}
+	}
+	return nil
+}
+
+// keepRetryInGrace notes that a retry has received a 503, and runs the store until it has marked
+// the session.
+func keepRetryInGrace(ctx context.Context, client redis.UniversalClient) error {
+	store := newStore(client)
+	token, session, err := createSession(ctx, store)
+	if err != nil {
+		return fmt.Errorf("create: %w", err)
+	}
+	if _, err := refreshOnce(ctx, store, token); err != nil {
+		return fmt.Errorf("refresh: %w", err)
+	}
+	key := "signet:s:" + session.SID
+	unmarked, err := client.Get(ctx, key).Result()
+	if err != nil {
+		return err
+	}
+
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	store.Unserved(ctx, token, clientID, time.Now())
+	running.Go(func() { _ = store.Run(ctx) }) // it always returns nil
+
+	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
+		record, err := client.Get(ctx, key).Result()
+		if err != nil {
+			return fmt.Errorf("waiting for the mark of an unserved retry: %w", err)
+		}
+		if record != unmarked {
+			return nil
+		}
+	}
+}
+
+func refreshOnce(ctx context.Context, store *refresh.Store, token string) (next string, err error) {
+	attempt, err := store.Check(ctx, token, clientID, "")
+	if err != nil {
+		return "", err
+	}
+	next, _, err = store.Commit(ctx, attempt)
+	return next, err
 }
 
 // refreshTwice refreshes a session twice, so that the grace period no longer covers the
 // session's first token.
 func refreshTwice(ctx context.Context, store *refresh.Store, firstToken string) error {
-	newest := firstToken
-	for range 2 {
-		attempt, err := store.Check(ctx, newest, clientID, "")
-		if err != nil {
-			return err
-		}
-		next, _, err := store.Commit(ctx, attempt)
-		if err != nil {
-			return err
-		}
-		newest = next
+	second, err := refreshOnce(ctx, store, firstToken)
+	if err != nil {
+		return err
 	}
-	return nil
+	_, err = refreshOnce(ctx, store, second)
+	return err
 }
 
 // triggerReuseDetection refreshes a session twice and then replays its first token. It
@@ -195,9 +268,9 @@ func triggerReuseDetection(ctx context.Context, store *refresh.Store, firstToken
 
 // runStateOperations reads and writes the Redis keys described below, and returns all
 // errors.
-func runStateOperations(ctx context.Context, client redis.UniversalClient, replicas int) error {
+func runStateOperations(ctx context.Context, client redis.UniversalClient) error {
 	now := time.Now()
-	s := redisstate.New(redisstate.StateConfig{Redis: client, ReplicasAck: replicas})
+	s := redisstate.New(redisstate.StateConfig{Redis: client, Logger: slog.New(slog.DiscardHandler)})
 	var errs []error
 	collect := func(err error) { errs = append(errs, err) }
 
@@ -210,6 +283,8 @@ func runStateOperations(ctx context.Context, client redis.UniversalClient, repli
 	_, _, err = s.Denied.UseOnce(ctx, "single-use", time.Minute)
 	collect(err)
 	_, _, err = s.ClientUses.Read(ctx, []redisstate.ClientCredential{{Client: clientID, Credential: "secret"}})
+	collect(err)
+	_, err = s.ClientUses.Remembers(ctx, clientID)
 	collect(err)
 
 	// The first-seen times of key versions, and the maximum token lifetimes.
@@ -266,9 +341,9 @@ func runStateOperations(ctx context.Context, client redis.UniversalClient, repli
 }
 
 // checkServer runs Signet's startup check and returns its warnings as errors.
-func checkServer(ctx context.Context, client redis.UniversalClient, replicas int) error {
+func checkServer(ctx context.Context, client redis.UniversalClient) error {
 	var errs []error
-	for _, warning := range redisconn.CheckServer(ctx, client, redisconn.CheckConfig{ClockSkew: time.Minute, ReplicasAck: replicas}) {
+	for _, warning := range redisconn.CheckServer(ctx, client, redisconn.CheckConfig{ClockSkew: time.Minute}) {
 		errs = append(errs, errors.New(warning.String()))
 	}
 	return errors.Join(errs...)

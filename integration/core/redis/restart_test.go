@@ -19,7 +19,7 @@ func startRestartable(t *testing.T, acl string) (server *redistest.Process, open
 	server = redistest.StartConfigured(t, config+"aclfile "+testutil.TempFile(t, "users.acl", acl)+"\n")
 	return server, func(user string) *refresh.Store {
 		c := redisconn.Config{Addresses: []string{server.Addr}, Username: user, Password: password, Timeout: 10 * time.Second}
-		return newStore(redistest.Open(t, c), 0)
+		return newStore(redistest.Open(t, c))
 	}
 }
 

@@ -23,7 +23,7 @@ func TestRestoreUnderSentinel(t *testing.T) {
 	primary, replica := s.servers[1], s.servers[0]
 
 	// Create one session before the backup and one after.
-	store := newStore(redistest.Open(t, s.config), 1)
+	store := newStore(redistest.Open(t, s.config))
 	_, oldSession := mustLogin(t, store)
 	// SAVE fails while the primary is writing a snapshot for its replica.
 	testutil.PollUntil(t, time.Minute, "the primary saves a snapshot", func() bool {

@@ -174,14 +174,16 @@ func TestSentinel(t *testing.T) {
 	client := redistest.Open(t, s.config)
 	requireNoDenials(t, func() ([]string, error) {
 		resetDenials(t, primary.admin)
-		err := runAllOperations(t.Context(), client, 1)
+		fresh := redistest.Open(t, s.config)
+		defer func() { _ = fresh.Close() }()
+		err := runAllOperations(t.Context(), fresh)
 		return readDenials(t, primary.admin, "signet"), err
 	})
+	mustLogin(t, newStore(client))
 	s.waitForSubscriber(t)
 	testConcurrentCallers(t, s.config)
 	testClosedConnections(t, redistest.Open(t, s.config), primary.admin)
 	testSentinelACL(t, s)
-	testRevocationWithoutReplicas(t, redistest.Open(t, s.config), replica.Process)
 	testFailover(t, s, client, replica)
 }
 
@@ -284,6 +286,6 @@ func testSentinelACL(t *testing.T, s *sentinelSetup) {
 func testFailover(t *testing.T, s *sentinelSetup, client redis.UniversalClient, replica *redisServer) {
 	t.Helper()
 	promote(t, s, replica)
-	testutil.PollUntil(t, time.Minute, "sessions can be used", func() bool { return runSessionOperations(t.Context(), client, 1) == nil })
+	testutil.PollUntil(t, time.Minute, "sessions can be used", func() bool { return runSessionOperations(t.Context(), client) == nil })
 	s.requireNoDenials(t, allUsers...)
 }
