@@ -12,6 +12,7 @@
 //     invalid_grant for a lost session. After a 503, they can retry with the same token.
 //   - Every Signet replica recovers soon after Redis accepts writes again.
 //
-// Other tests make Redis lose data while users keep logging out. Once Signet reaches the
-// primary again, no confirmed revocation may stay undone and no later login may be ended.
+// Other tests make Redis lose data while users keep logging out. No confirmed revocation may be
+// undone, and no later login may be ended. Those in rollback_test.go also take Vault back and kill
+// replicas, in an order that the flag -rollback.seed decides.
 package failover

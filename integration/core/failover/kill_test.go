@@ -137,13 +137,6 @@ func (l *load) killNode(t *testing.T, o *outage, primary *node, replicas []*node
 		// Pause the callers so that only writeUnreplicated's writes are lost.
 		l.pauseMu.Lock()
 		defer l.pauseMu.Unlock()
-
-		// Signet tolerates a session record that is at most two refreshes behind the
-		// caller's token. An earlier outage may have used up that margin, so refresh once
-		// to bring each record up to date.
-		for _, c := range l.callers {
-			c.refreshOwn(t, 1)
-		}
 	}
 
 	o.windowOpened = primary.confirmWrite(t, o.marker, len(replicas))
@@ -178,20 +171,19 @@ func cutReplication(t *testing.T, primary *node, replicas []*node) {
 }
 
 // writeUnreplicated sends the writes that will be lost when the isolated primary is killed.
-// It refreshes each caller's own session up to twice, because Signet tolerates at most two
-// lost refreshes. Each caller that acts as a login service also creates one session on the
-// isolated primary.
+// It refreshes each caller's own session up to six times. Each caller that acts as a login
+// service also creates one session on the isolated primary.
 func (l *load) writeUnreplicated(t *testing.T, o *outage) {
 	t.Helper()
 	for i, c := range l.callers {
 		// Callers are assigned round robin to as many as three primaries. Changing
 		// lostRefreshes after every third caller therefore gives each primary sessions that
-		// lose 0, 1 and 2 refreshes.
-		lostRefreshes := i / 3 % 3
+		// lose 0, 1 and 6 refreshes.
+		lostRefreshes := []int{0, 1, 6}[i/3%3]
 		c.refreshOwn(t, lostRefreshes)
 
 		// Count sessions rather than refreshes, because Signet rolls a session forward only
-		// once, even if it lost two refreshes.
+		// once, even if it lost several refreshes.
 		if lostRefreshes > 0 && o.affects(c.ownSession.slot) {
 			l.wantRolledForward++
 		}

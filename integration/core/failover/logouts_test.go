@@ -32,7 +32,7 @@ func newLogoutSite(t *testing.T, o harness.Options, settings ...string) *logoutS
 	key, jwks := harness.NewClusterKey(t)
 	s := &logoutSite{portal: harness.NewClient(t, "portal"), idpKey: key}
 	o.Replicas, o.LogLevel = 2, "warn"
-	o.Clients = fmt.Sprintf(`  - {id: portal, secrets: [%q], grants: [token_exchange, refresh_token], introspect: true, sessions: all,
+	o.Clients += fmt.Sprintf(`  - {id: portal, secrets: [%q], grants: [token_exchange, refresh_token], introspect: true, sessions: all,
      users: [{issuer: idp, audience: portal}], audiences: ["https://api.example.com"]}
 issuers: [{name: idp, issuer: %q, jwks: %s}]
 `, s.portal.Hash, idpURL, jwks)
@@ -105,12 +105,25 @@ func (s *logoutSite) tryRevoke(t *testing.T, replica int, kind string, l login) 
 	case "token":
 		r, _ = signet.TryPost("/oauth2/revoke", s.portal, url.Values{"token": {l.access}})
 	case "sessions":
-		r = signet.Request(t, http.MethodDelete, "/v1/sessions?subject=idp:"+l.user, s.portal)
+		return s.tryDelete(t, replica, "/v1/sessions?subject=idp:"+l.user)
 	case "logout":
 		events := map[string]any{"http://schemas.openid.net/event/backchannel-logout": struct{}{}}
 		r, _ = signet.TryPost("/oauth2/logout", s.portal, url.Values{"logout_token": {s.idpToken(t, l.user, map[string]any{"events": events})}})
 	}
 	return r.Status == http.StatusOK
+}
+
+// tryDelete sends a DELETE request as the portal, and reports whether it succeeded.
+func (s *logoutSite) tryDelete(t *testing.T, replica int, path string) bool {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodDelete, s.Signet(replica).URL+path, http.NoBody)
+	if err != nil {
+		t.Error(err)
+		return false
+	}
+	req.SetBasicAuth(s.portal.ID, s.portal.Secret)
+	r, err := s.Signet(replica).Send(req)
+	return err == nil && r.Status/100 == 2
 }
 
 // active reports whether l's access token is active. It retries while Redis is unavailable.
@@ -216,9 +229,9 @@ func (l *logoutLoad) await(t *testing.T) {
 	harness.Eventually(t, 2*time.Minute, "revocations are confirmed", func() bool { return len(l.confirmed()) >= want })
 }
 
-// awaitRestored waits until both replicas use the given primary and every confirmed revocation
-// is in effect. The duration that it logs includes checking the tokens one by one.
-func (l *logoutLoad) awaitRestored(t *testing.T, primary *node) {
+// wantRevokedOn waits until both replicas use the given primary. Every confirmed revocation must
+// then be in effect at once.
+func (l *logoutLoad) wantRevokedOn(t *testing.T, primary *node) {
 	t.Helper()
 	for replica := range 2 {
 		harness.Eventually(t, 2*time.Minute, "Signet reaches the primary", func() bool {
@@ -226,12 +239,11 @@ func (l *logoutLoad) awaitRestored(t *testing.T, primary *node) {
 			return ok && primary.stores(t, probe)
 		})
 	}
-	reached, undone := time.Now(), l.confirmed()
-	harness.Eventually(t, time.Minute, "no confirmed revocation is undone", func() bool {
-		undone = slices.DeleteFunc(undone, func(revoked login) bool { return !l.active(t, 0, revoked) })
-		return len(undone) == 0
-	})
-	t.Logf("restoring took at most %v after Signet reached the primary", time.Since(reached).Round(10*time.Millisecond))
+	for i, revoked := range l.confirmed() {
+		if l.active(t, i%2, revoked) {
+			t.Errorf("the revocation of %s is undone after Signet reached %s", revoked.user, primary.name)
+		}
+	}
 }
 
 // finish stops the load, and checks every revocation and every later login that Redis has kept.

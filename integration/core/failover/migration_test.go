@@ -128,9 +128,15 @@ func TestLongRedisMigration(t *testing.T) {
 		stack.Restart(t, stack.Signet(i))
 	}
 	useNewRedis(0)
-	harness.Eventually(t, 30*time.Second, "the session is active on the Signet replica that uses the old Redis", func() bool { return second.Active(t, stack.Demo, access) })
+	// The old server is now a Redis replica, so requests receive a 503 until it has caught up.
+	activeOnOld := func(want bool) func() bool {
+		return func() bool {
+			return second.Post(t, "/oauth2/introspect", stack.Demo, url.Values{"token": {access}}).JSON["active"] == want
+		}
+	}
+	harness.Eventually(t, 30*time.Second, "the session is active on the Signet replica that uses the old Redis", activeOnOld(true))
 	first.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
-	harness.Eventually(t, 10*time.Second, "the logout takes effect on the Signet replica that uses the old Redis", func() bool { return !second.Active(t, stack.Demo, access) })
+	harness.Eventually(t, 10*time.Second, "the logout takes effect on the Signet replica that uses the old Redis", activeOnOld(false))
 	useNewRedis(1)
 	from.child.Kill()
 	l.waitRefreshes(t)

@@ -18,12 +18,8 @@ func singleServer(n *node) harness.Options {
 	return harness.Options{RedisServers: &harness.RedisServers{Addresses: []string{n.addr()}}}
 }
 
-// recommendedOptions returns the settings that docs/redis-reference.md recommends for Sentinel.
-func (g *replicationGroup) recommendedOptions() harness.Options {
-	return harness.Options{
-		RedisServers: &harness.RedisServers{Addresses: g.addresses, MasterName: masterName},
-		Refresh:      map[string]string{"replicas_ack": "1"},
-	}
+func (g *replicationGroup) options() harness.Options {
+	return harness.Options{RedisServers: &harness.RedisServers{Addresses: g.addresses, MasterName: masterName}}
 }
 
 func (g *replicationGroup) onSentinels(t *testing.T, args ...any) {
@@ -50,19 +46,18 @@ func (g *replicationGroup) awaitPromotion(t *testing.T) {
 	})
 }
 
-// In a planned failover, the Redis replica that is not promoted keeps acknowledging the old
-// primary's writes for a moment.
+// In a planned failover, the old primary keeps accepting writes for a moment.
 func TestLongRevocationsOutlastPlannedFailover(t *testing.T) {
 	realtest.Long(t)
 	parallelUnlessSoak(t)
 	g := newReplicationGroup(t)
 	g.onSentinels(t, "SENTINEL", "SET", masterName, "down-after-milliseconds", 10_000)
-	l := startLogouts(t, newLogoutSite(t, g.recommendedOptions()))
+	l := startLogouts(t, newLogoutSite(t, g.options()))
 	for i := 0; i < 5 && l.restored(t) == 0; i++ { // not every failover loses a write
 		g.waitReady(t)
 		harness.Eventually(t, time.Minute, "the failover starts", func() bool { return g.sentinels[0].Failover(t.Context(), masterName).Err() == nil })
 		g.awaitPromotion(t)
-		l.awaitRestored(t, g.primary)
+		l.wantRevokedOn(t, g.primary)
 	}
 	l.finish(t, g.primary)
 }
@@ -82,7 +77,7 @@ func TestLongRevocationsOutlastPartition(t *testing.T) {
 	}
 	g.onSentinels(t, connect...)
 	g.onSentinels(t, "SENTINEL", "SET", masterName, "auth-user", user, "auth-pass", password, "down-after-milliseconds", 4000)
-	l := startLogouts(t, newLogoutSite(t, g.recommendedOptions(),
+	l := startLogouts(t, newLogoutSite(t, g.options(),
 		"sentinel_username: "+user, fmt.Sprintf("sentinel_password: {file: %q}", testutil.TempFile(t, "password", password))))
 
 	g.primary.confirmWrite(t, "marker", 2)
@@ -101,7 +96,7 @@ func TestLongRevocationsOutlastPartition(t *testing.T) {
 		must(t, n.client.Do(t.Context(), connect...))
 	}
 	g.onSentinels(t, connect...)
-	l.awaitRestored(t, majority)
+	l.wantRevokedOn(t, majority)
 	l.finish(t, majority)
 }
 
@@ -119,7 +114,7 @@ func TestLongRevocationsOutlastTruncatedAOF(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start(t)
-	l.awaitRestored(t, n)
+	l.wantRevokedOn(t, n)
 	l.finish(t, n)
 }
 
@@ -136,7 +131,7 @@ func TestLongRevocationsOutlastRestoredBackup(t *testing.T) {
 	l.await(t)
 	n.child.Kill()
 	n.start(t)
-	l.awaitRestored(t, n)
+	l.wantRevokedOn(t, n)
 	l.finish(t, n)
 }
 
@@ -151,6 +146,6 @@ func TestLongRevocationsOutlastClusterFailover(t *testing.T) {
 	cutReplication(t, lost.primary, []*node{lost.replica})
 	l.await(t)
 	lost.primary.child.Kill()
-	l.awaitRestored(t, lost.replica)
+	l.wantRevokedOn(t, lost.replica)
 	l.finish(t, lost.replica, c.shards[1].primary, c.shards[2].primary)
 }

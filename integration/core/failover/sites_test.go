@@ -86,28 +86,22 @@ func (l *sessionLoad) waitRefreshes(t *testing.T) {
 
 // TestLongSites kills one site's Redis and Signet under load and promotes the other site's Redis
 // (see docs/multi-site.md). Every token request must succeed, no session may be lost, and a
-// revoked session must stay revoked.
+// revocation must hold even though the other Redis never received it.
 func TestLongSites(t *testing.T) {
 	realtest.Long(t)
 	redisBerlin := newNode(t, "redis-berlin")
 	redisParis := newNode(t, "redis-paris", "--replicaof", "127.0.0.1", redisBerlin.port)
 	harness.Eventually(t, 30*time.Second, "Paris is in sync with Berlin", func() bool { return redisParis.replicates(t, redisBerlin) })
-	// The stack rereads two variables, servers and refresh, whenever it starts a replica,
-	// so modifying them below gives Paris a different configuration.
+	// The stack rereads servers whenever it starts a replica, so Paris gets its own address.
 	servers := &harness.RedisServers{Addresses: []string{redisBerlin.addr()}}
-	// With replicas_ack set to 1, a revocation in Berlin succeeds only after it reaches
-	// Paris.
-	refresh := map[string]string{"replicas_ack": "1"}
-	stack := harness.New(t, &harness.Options{RedisServers: servers, Refresh: refresh})
+	stack := harness.New(t, &harness.Options{RedisServers: servers})
 	berlin := stack.Signet(0)
 	servers.Addresses[0] = redisParis.addr()
-	refresh["replicas_ack"] = "0" // once promoted, the Redis in Paris has no replica
 	paris := stack.StartSignet(t)
 	paris.WaitReady(t)
 
-	// Create and revoke one session, then create a session for each caller.
+	// Create a session to revoke, and one for each caller.
 	revokedAccess, revokedRefresh := berlin.StartSession(t, stack.Demo, "user:revoked")
-	berlin.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {revokedRefresh}}).Want(t, http.StatusOK)
 	refreshTokens := make([]string, numCallers)
 	for i := range refreshTokens {
 		_, refreshTokens[i] = berlin.StartSession(t, stack.Demo, "user:"+strconv.Itoa(i))
@@ -126,6 +120,8 @@ func TestLongSites(t *testing.T) {
 		l.wg.Go(func() { l.run(token) })
 	}
 	l.waitRefreshes(t)
+	cutReplication(t, redisBerlin, []*node{redisParis})
+	berlin.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {revokedRefresh}}).Want(t, http.StatusOK)
 	redisBerlin.child.Kill()
 	berlin.Kill()
 	must(t, redisParis.client.Do(t.Context(), "REPLICAOF", "NO", "ONE"))

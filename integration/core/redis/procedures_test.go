@@ -232,7 +232,6 @@ func TestMigrationProcedure(t *testing.T) {
 			})
 		},
 		func(step doctest.Page) { to.paste(t, local.Replace(step.Commands(t))) },
-		func(doctest.Page) {}, // only for refresh.replicas_ack
 		func(doctest.Page) {
 			r.restartSignet(t)
 			from.Kill(t)
