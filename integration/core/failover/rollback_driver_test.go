@@ -48,7 +48,9 @@ type rollbacks struct {
 	random    *rand.Rand
 	faults    []fault // one for each round
 	round     int
-	snapshots [][]byte // of Vault, by round
+	survivor  int              // the replica that runs while Redis goes back
+	endRound  func(*testing.T) // optional
+	snapshots [][]byte         // of Vault, by round
 	services  []harness.Client
 
 	waves      [][]*target // yet to be revoked, two for each round
@@ -113,6 +115,9 @@ func (r *rollbacks) run(t *testing.T) {
 
 	for _, f := range r.faults {
 		r.play(t, f)
+		if r.endRound != nil {
+			r.endRound(t)
+		}
 	}
 }
 
@@ -127,7 +132,7 @@ func (r *rollbacks) play(t *testing.T, f fault) {
 
 	finishWave := r.startWave(t)
 	killed := []int{r.random.IntN(2)}
-	survivor := 1 - killed[0]
+	r.survivor = 1 - killed[0]
 	r.Signet(killed[0]).Kill()
 
 	vaultRound, redisRound := never, never
@@ -139,13 +144,13 @@ func (r *rollbacks) play(t *testing.T, f fault) {
 		r.VaultLink.Cut() // or Redis would catch up before any request arrives
 		redisRound = r.redis.rollBack(t, r)
 		r.excuse(vaultRound, redisRound)
-		r.checkWithoutVault(t, survivor)
+		r.checkWithoutVault(t, r.survivor)
 		r.VaultLink.Restore()
 	}
 
 	if r.random.IntN(2) == 0 {
-		killed = append(killed, survivor)
-		r.Signet(survivor).Kill()
+		killed = append(killed, r.survivor)
+		r.Signet(r.survivor).Kill()
 	}
 	for _, i := range killed {
 		r.Restart(t, r.Signet(i))

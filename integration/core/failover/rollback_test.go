@@ -48,7 +48,7 @@ func (s *standalone) checkpoint(t *testing.T, _ *rollbacks) {
 func (s *standalone) rollBack(t *testing.T, r *rollbacks) (round int) {
 	t.Helper()
 	round = r.random.IntN(r.round + 1)
-	s.restore(t, s.nodes[r.random.IntN(len(s.nodes))], round)
+	s.restore(t, s.nodes[r.survivor%len(s.nodes)], round)
 	return round
 }
 
@@ -181,7 +181,7 @@ func (c *migratingCluster) shardOf(t *testing.T, key string) int {
 	return shard
 }
 
-// checkpoint ends the last round's migrations, and begins to move these to one shard: a cursor, the
+// checkpoint ends any migrations, and begins to move these to one shard: a cursor, the
 // sessions that this round revokes, one that it does not, and the users that are already revoked.
 func (c *migratingCluster) checkpoint(t *testing.T, r *rollbacks) {
 	t.Helper()
@@ -215,7 +215,11 @@ func (c *migratingCluster) checkpoint(t *testing.T, r *rollbacks) {
 			c.BeginMigration(t, slot, c.Masters[from], c.Masters[to])
 		}
 	}
+	c.save(t)
+}
 
+func (c *migratingCluster) save(t *testing.T) {
+	t.Helper()
 	for _, n := range c.Masters {
 		saveBackup(t, n.Admin)
 		must(t, n.Admin.ClusterSaveConfig(t.Context()))
@@ -268,6 +272,7 @@ func TestLongRollbacksInMigratingCluster(t *testing.T) {
 		addresses = append(addresses, n.Addr)
 	}
 	r := newRollbacks(t, harness.Options{RedisServers: &harness.RedisServers{Addresses: addresses, Cluster: true}}, c)
+	r.endRound = c.finishMigrations // a login takes several keys too, and could meet a migrating slot
 
 	r.run(t)
 	testDeadShard(t, r, c)
@@ -288,12 +293,18 @@ func testDeadShard(t *testing.T, r *rollbacks, c *migratingCluster) {
 		return x
 	}
 	stopped, kept, revoked := sessionOn(dead), sessionOn(restored), sessionOn(restored)
-	r.checkpoint(t)
+	c.save(t)
 	harness.Eventually(t, time.Minute, "the logout is acknowledged", func() bool { return r.tryRevoke(t, 0, "session", revoked.login) })
+	revoked.way = &way{name: "a session on a restored shard"}
+	r.revoked = append(r.revoked, revoked)
+	r.acknowledged++
 
-	c.Masters[dead].Kill(t)
+	r.VaultLink.Cut()
 	c.Masters[restored].Kill(t)
 	c.start(t, restored)
+	r.checkWithoutVault(t, 0)
+	c.Masters[dead].Kill(t)
+	r.VaultLink.Restore()
 	r.Restart(t, r.Signet(1))
 
 	for replica := range 2 {
@@ -309,5 +320,4 @@ func testDeadShard(t *testing.T, r *rollbacks, c *migratingCluster) {
 	c.start(t, dead)
 	r.bystanders = append(r.bystanders, stopped, kept)
 	r.check(t)
-	r.round++
 }
