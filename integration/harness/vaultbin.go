@@ -70,9 +70,9 @@ type configuredServer struct {
 	config     string // the configuration, without audit devices
 }
 
-// startVaultBin starts, initializes and unseals a server of vaultBin. It avoids dev mode, so
-// that the server has the defaults that it has in production.
-func startVaultBin(t testing.TB, options serverOptions) *Vault {
+// startUninitialized starts a server of vaultBin. It avoids dev mode, so that the server has the
+// defaults that it has in production.
+func startUninitialized(t testing.TB, options serverOptions) *Vault {
 	t.Helper()
 	dir, addr := t.TempDir(), FreeAddr(t)
 	// The file is named after the address, so that tests can find the process by its port.
@@ -87,7 +87,26 @@ func startVaultBin(t testing.TB, options serverOptions) *Vault {
 		}
 		return v.health() == http.StatusNotImplemented
 	})
+	return v
+}
 
+// StartStandby adds a node to v, which must be a server of SIGNET_VAULT_BIN from [NewRaftVault].
+func (v *Vault) StartStandby(t testing.TB) *Vault {
+	t.Helper()
+	standby := startUninitialized(t, serverOptions{raft: true})
+	standby.Must(t, http.MethodPost, "sys/storage/raft/join", map[string]string{"leader_api_addr": v.Addr})
+	standby.Must(t, http.MethodPut, "sys/unseal", map[string]string{"key": v.unsealKey})
+	Eventually(t, time.Minute, "the node is a standby", func() bool {
+		status, _ := standby.Do(t, v.RootToken, http.MethodGet, "sys/mounts", nil)
+		return status == http.StatusOK && standby.health() == http.StatusTooManyRequests
+	})
+	return standby
+}
+
+// startVaultBin starts, initializes and unseals a server of vaultBin.
+func startVaultBin(t testing.TB, options serverOptions) *Vault {
+	t.Helper()
+	v := startUninitialized(t, options)
 	_, out := v.Do(t, "", http.MethodPut, "sys/init", map[string]int{"secret_shares": 1, "secret_threshold": 1})
 	keys, _ := out["keys_base64"].([]any)
 	initialToken, _ := out["root_token"].(string)

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 
 tests=(
 	# Conformance
-	TestTransitConforms TestVaultConnectionConforms TestMLDSAOnServer
+	TestTransitConforms TestKVConforms TestVaultConnectionConforms TestMLDSAOnServer
 	# Tokens and sessions
 	TestTwoReplicas TestLargeTokenBatch TestOutages TestVaultAuthMethods
 	# Rotation
@@ -24,7 +24,7 @@ tests=(
 	TestLongEveryTokenIsTraced TestLongSnapshotRestore
 	# Features that only OpenBao has
 	TestOpenBaoNamespace TestOpenBaoTenant TestProductionGuideAsTenant TestOpenBaoTenantNightlyAudit TestOpenBaoDeclaredAuditDevice
-	TestOpenBaoConcurrentRevocations TestOpenBaoWriteConflict
+	TestOpenBaoConcurrentRevocations TestOpenBaoWriteConflict TestLongRollbacksThroughOpenBaoStandby
 )
 
 fail() {

@@ -36,7 +36,11 @@ func newLogoutSite(t *testing.T, o harness.Options, settings ...string) *logoutS
      users: [{issuer: idp, audience: portal}], audiences: ["https://api.example.com"]}
 issuers: [{name: idp, issuer: %q, jwks: %s}]
 `, s.portal.Hash, idpURL, jwks)
+	edit := o.EditConfig
 	o.EditConfig = func(config string) string {
+		if edit != nil {
+			config = edit(config)
+		}
 		return strings.Replace(config, "redis: {", "redis: {"+strings.Join(append(settings, "timeout: 1s, "), ", "), 1)
 	}
 	s.Stack = harness.New(t, &o)

@@ -44,7 +44,8 @@ type rollbacks struct {
 	*logoutSite
 
 	redis     topology
-	separate  bool // each replica has its own Redis
+	namespace string // of the deployment in Vault, with a trailing slash
+	separate  bool   // each replica has its own Redis
 	random    *rand.Rand
 	faults    []fault // one for each round
 	round     int
@@ -325,7 +326,9 @@ func (r *rollbacks) finish(t *testing.T) {
 			harness.Eventually(t, 30*time.Second, "Redis lists the revoked kid", func() bool { return server.HExists(t.Context(), key, kid).Val() })
 		}
 	}
-	rotate := func() { r.Vault.Rotate(t, "signet-es256") } // the restored ring has only the revoked version
+	rotate := func() { // the restored ring has only the revoked version
+		r.Vault.Must(t, http.MethodPost, r.namespace+"transit/keys/signet-es256/rotate", nil)
+	}
 	revoke("a signing key", []*target{service}, awaitRepair, rotate, "keys", "revoke", "--kid", kid)
 
 	t.Logf("%d acknowledged revocations, of which both stores may have lost %d; %d checks", r.acknowledged, r.excused, r.checks)

@@ -76,6 +76,25 @@ func TestLongRollbacksOfOneServer(t *testing.T) {
 	r.finish(t)
 }
 
+// OpenBao's standbys serve reads from their own state, which lags.
+func TestLongRollbacksThroughOpenBaoStandby(t *testing.T) {
+	harness.OnlyOnOpenBao(t)
+	realtest.Long(t)
+	beginRollbacks(t)
+	active, n := harness.NewRaftVault(t), newNode(t, "redis")
+	active.Must(t, http.MethodPost, "sys/namespaces/team", nil)
+	o := singleServer(n)
+	o.ShareServersWith = &harness.Stack{Vault: active.StartStandby(t)}
+	o.EditConfig = func(config string) string {
+		return strings.Replace(config, "vault:\n", "vault:\n  namespace: team\n", 1)
+	}
+	r := newRollbacks(t, o, newStandalone(n))
+	r.Vault, r.namespace = active, "team/"
+
+	r.run(t)
+	r.finish(t)
+}
+
 // The sites have their own Redis, and share the log.
 func TestLongRollbacksAtTwoSites(t *testing.T) {
 	realtest.Long(t)

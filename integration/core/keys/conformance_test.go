@@ -20,6 +20,18 @@ func TestTransitConforms(t *testing.T) {
 	transittest.Run(t, rootConn(t, vault))
 }
 
+func TestKVConforms(t *testing.T) {
+	t.Parallel()
+	vault := harness.NewVault(t)
+	vault.Must(t, http.MethodPost, "sys/mounts/"+transittest.KVMount, map[string]string{"type": "kv-v2"})
+	t.Cleanup(func() { vault.Must(t, http.MethodDelete, "sys/mounts/"+transittest.KVMount, nil) })
+	harness.Eventually(t, time.Minute, "the new engine accepts requests", func() bool {
+		status, _ := vault.Do(t, vault.RootToken, http.MethodPost, transittest.KVMount+"/config", map[string]int{"max_versions": 1})
+		return status/100 == 2
+	})
+	transittest.RunKV(t, rootConn(t, vault))
+}
+
 // mountTransit mounts the transit engine at path. It does nothing if the mount already
 // exists, as it may in an external Vault.
 func mountTransit(t *testing.T, vault *harness.Vault, path string) {
