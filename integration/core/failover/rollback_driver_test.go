@@ -61,6 +61,18 @@ type rollbacks struct {
 	acknowledged, excused, checks int
 }
 
+var longLivedTokens = harness.KeyTimes{
+	PublishDelay:    harness.PublishDelay,
+	MaxTTL:          time.Hour,
+	TTL:             time.Hour, // a token that expired would pass for a revoked one
+	RotationPeriod:  24 * time.Hour,
+	RetireMargin:    time.Minute,
+	RefreshInterval: harness.RefreshInterval,
+	JWKSMaxAge:      time.Second,
+	StaleIfError:    time.Second,
+	ClockSkew:       time.Second,
+}
+
 // newRollbacks starts Vault and two replicas. The caller has called [beginRollbacks].
 func newRollbacks(t *testing.T, o harness.Options, servers topology) *rollbacks {
 	t.Helper()
@@ -78,17 +90,7 @@ func newRollbacks(t *testing.T, o harness.Options, servers topology) *rollbacks 
 	const perRound, spare = 4, 2
 	r.services, o.Clients = newServices(t, perRound*len(r.faults)+spare)
 	o.Raft, o.Refresh = true, map[string]string{"grace": grace}
-	o.Times = &harness.KeyTimes{
-		PublishDelay:    harness.PublishDelay,
-		MaxTTL:          time.Hour,
-		TTL:             time.Hour, // a token that expired would pass for a revoked one
-		RotationPeriod:  24 * time.Hour,
-		RetireMargin:    time.Minute,
-		RefreshInterval: harness.RefreshInterval,
-		JWKSMaxAge:      time.Second,
-		StaleIfError:    time.Second,
-		ClockSkew:       time.Second,
-	}
+	o.Times = &longLivedTokens
 	r.logoutSite = newLogoutSite(t, o)
 	return r
 }
