@@ -137,7 +137,7 @@ func (r *rollbacks) play(t *testing.T, f fault) {
 
 	vaultRound, redisRound := never, never
 	if f.vault {
-		vaultRound = r.random.IntN(r.round + 1)
+		vaultRound = r.recentRound()
 		r.restoreVault(t, vaultRound)
 	}
 	if f.redis {
@@ -162,6 +162,10 @@ func (r *rollbacks) play(t *testing.T, f fault) {
 	r.check(t)
 	r.round++
 }
+
+// recentRound returns this round or one of the two before it. If both stores went back further, few
+// revocations would be left to check.
+func (r *rollbacks) recentRound() int { return r.round - r.random.IntN(min(r.round+1, 3)) }
 
 // never stands for the round to which a store goes back, if it does not.
 const never = math.MaxInt

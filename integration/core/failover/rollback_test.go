@@ -26,7 +26,7 @@ func saveBackup(t *testing.T, server *redis.Client) (path string, data []byte) {
 	return path, testutil.ReadFile(t, path)
 }
 
-// standalone is a set of unrelated servers, each of which can be restored from any of its backups.
+// standalone is a set of unrelated servers, each of which can be restored from a recent backup.
 type standalone struct {
 	nodes   []*node
 	files   map[*node]string
@@ -47,7 +47,7 @@ func (s *standalone) checkpoint(t *testing.T, _ *rollbacks) {
 
 func (s *standalone) rollBack(t *testing.T, r *rollbacks) (round int) {
 	t.Helper()
-	round = r.random.IntN(r.round + 1)
+	round = r.recentRound()
 	s.restore(t, s.nodes[r.survivor%len(s.nodes)], round)
 	return round
 }
