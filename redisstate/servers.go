@@ -218,7 +218,7 @@ func (g *Guard) findPrimaries(ctx context.Context) []*server {
 
 // slotBoundaries returns a text that a migration changes and a failover does not, or "".
 func (g *Guard) slotBoundaries(ctx context.Context) string {
-	ranges, err := g.cluster.ClusterSlots(ctx).Result()
+	ranges, err := g.cluster.ClusterSlots(ctx).Result() //nolint:staticcheck // go-redis routes by it, and the ACL lacks CLUSTER SHARDS
 	if err != nil {
 		return ""
 	}

@@ -128,7 +128,7 @@ func (s *simulation) act(ctx context.Context) {
 	p := s.replicas[i]
 	switch n := s.random.IntN(100); {
 	case n < 20:
-		if u, err := s.logIn(p); err == nil {
+		if u, err := s.logIn(p); err == nil { //nolint:contextcheck // ctx is the test's
 			s.users = append(s.users, &simulatedUser{user: u})
 		}
 	case n < 25:

@@ -59,7 +59,7 @@ func TestRestoreDuringRevocationDoesNotUndoIt(t *testing.T) {
 			restore()
 			w.shards[0].restart()
 			second = w.start()
-			if err := second.guard.Sync(w.t.Context()); err != nil {
+			if err := second.guard.Sync(w.t.Context()); err != nil { //nolint:contextcheck // another replica, not this request
 				w.t.Error(err)
 			}
 		})

@@ -89,3 +89,21 @@ func TestReplicaRepairsLog(t *testing.T) {
 		expect.Equal(t, "kids in the log", head.KIDs(), []string{kid})
 	})
 }
+
+func TestFirstLoadCopiesLoggedKIDToRedis(t *testing.T) {
+	t.Parallel()
+	list := sharedtest.New(nil).Revoked
+	f := newFixture(t, func(c *vaultkeys.RingsConfig) { c.Revoked, c.Log = list, newLog(c.Vault) })
+	kid := esKID(t, f, 1)
+	if err := newLog(f.vault).AppendKIDs(t.Context(), []string{kid}); err != nil {
+		t.Fatal(err)
+	}
+
+	f.load(t)
+
+	listed, err := list.RevokedKIDs(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect.Equal(t, "kids in Redis", listed, []string{kid})
+}

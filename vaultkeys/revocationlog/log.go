@@ -117,7 +117,7 @@ func (l *Log) Append(ctx context.Context, c Change) (*Head, error) {
 	l.waiting = append(l.waiting, requests...)
 	if !l.writing {
 		l.writing = true
-		go l.writeAll() //nolint:contextcheck // callers share the write, so it must outlast each
+		go l.writeAll() //nolint:contextcheck,gosec // callers share the write, so it must outlast each
 	}
 	l.mu.Unlock()
 

@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"signet/integration/harness"
 	"signet/testutil/realtest"
 )
@@ -27,8 +25,6 @@ type topology interface {
 	checkpoint(t *testing.T, r *rollbacks)
 	// rollBack takes one primary back to a checkpoint, and returns that checkpoint's round.
 	rollBack(t *testing.T, r *rollbacks) (round int)
-	// holders returns the primaries that should have key.
-	holders(t *testing.T, key string) []*redis.Client
 }
 
 // A fault says which stores go back in a round.
@@ -301,7 +297,7 @@ func (r *rollbacks) finish(t *testing.T) {
 	t.Helper()
 	service := r.newTarget(t, issueToOwnClient)
 	users := slices.DeleteFunc(r.bystanders, func(x *target) bool { return x.client != r.portal })
-	revoke := func(name string, targets []*target, beforeRestore, afterRestore func(), args ...string) {
+	revoke := func(name string, targets []*target, afterRestore func(), args ...string) {
 		t.Helper()
 		r.checkpoint(t)
 		harness.Command{VaultToken: r.Vault.RootToken}.Run(t, append(args, "--yes", "--config", r.Config(0))...).Want(t, 0)
@@ -313,7 +309,6 @@ func (r *rollbacks) finish(t *testing.T) {
 		}
 
 		r.withoutReplicas(t, func() { r.redis.rollBack(t, r) })
-		beforeRestore()
 		r.withoutReplicas(t, func() {
 			r.restoreVault(t, r.round)
 			afterRestore()
@@ -322,20 +317,14 @@ func (r *rollbacks) finish(t *testing.T) {
 	}
 
 	r.bystanders = []*target{service}
-	revoke("all users", users, func() {}, func() {}, "sessions", "revoke-all")
+	revoke("all users", users, func() {}, "sessions", "revoke-all")
 
 	r.bystanders = nil
 	kid := harness.KID(t, service.access)
-	awaitRepair := func() { // a replica copies kids to Redis at its next poll, and not before it is ready
-		const key = "signet:revoked"
-		for _, server := range r.redis.holders(t, key) {
-			harness.Eventually(t, 30*time.Second, "Redis lists the revoked kid", func() bool { return server.HExists(t.Context(), key, kid).Val() })
-		}
-	}
 	rotate := func() { // the restored ring has only the revoked version
 		r.Vault.Must(t, http.MethodPost, r.namespace+"transit/keys/signet-es256/rotate", nil)
 	}
-	revoke("a signing key", []*target{service}, awaitRepair, rotate, "keys", "revoke", "--kid", kid)
+	revoke("a signing key", []*target{service}, rotate, "keys", "revoke", "--kid", kid)
 
 	t.Logf("%d acknowledged revocations, of which both stores may have lost %d; %d checks", r.acknowledged, r.excused, r.checks)
 }

@@ -52,13 +52,6 @@ func (s *standalone) rollBack(t *testing.T, r *rollbacks) (round int) {
 	return round
 }
 
-func (s *standalone) holders(*testing.T, string) (servers []*redis.Client) {
-	for _, n := range s.nodes {
-		servers = append(servers, n.client)
-	}
-	return servers
-}
-
 func (s *standalone) restore(t *testing.T, n *node, round int) {
 	t.Helper()
 	n.child.Kill()
@@ -154,10 +147,6 @@ func (g laggingGroup) rollBack(t *testing.T, r *rollbacks) (round int) {
 	return r.round
 }
 
-func (g laggingGroup) holders(*testing.T, string) []*redis.Client {
-	return []*redis.Client{g.primary.client}
-}
-
 func TestLongRollbacksWithSentinel(t *testing.T) {
 	realtest.Long(t)
 	beginRollbacks(t)
@@ -251,12 +240,6 @@ func (c *migratingCluster) rollBack(t *testing.T, r *rollbacks) (round int) {
 	c.Masters[shard].Kill(t)
 	c.start(t, shard)
 	return r.round
-}
-
-func (c *migratingCluster) holders(t *testing.T, key string) []*redis.Client {
-	t.Helper()
-	c.finishMigrations(t) // or the shard would redirect its own client
-	return []*redis.Client{c.Masters[c.shardOf(t, key)].Admin}
 }
 
 func (c *migratingCluster) finishMigrations(t *testing.T) {

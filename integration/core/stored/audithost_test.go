@@ -17,8 +17,6 @@ import (
 	"signet/testutil/expect"
 )
 
-const day = 24 * time.Hour
-
 // The days of a recorded audit host, in order.
 const (
 	cleanDay       = iota
@@ -145,8 +143,8 @@ func writeLogs(t *testing.T, h audithost.Host) {
 			logs.DamageVaultLog()
 			logs.Issue(t, noon.Add(time.Minute))
 		case restoredDay:
-			for i := range time.Duration(3) {
-				logs.Issue(t, noon.Add(i*time.Minute))
+			for i := range 3 {
+				logs.Issue(t, noon.Add(time.Duration(i)*time.Minute))
 			}
 		}
 		logs.EndDay(t, midnightOf(n))

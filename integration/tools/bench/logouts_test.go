@@ -81,7 +81,7 @@ func TestLongLogoutsMustRevokeSessions(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer log.Close()
+			t.Cleanup(func() { _ = log.Close() })
 			c.fake.log = log
 			server := httptest.NewServer(c.fake)
 			defer server.Close()
