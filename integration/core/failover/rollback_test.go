@@ -71,8 +71,8 @@ func TestLongRollbacksOfOneServer(t *testing.T) {
 
 // OpenBao's standbys serve reads from their own state, which lags.
 func TestLongRollbacksThroughOpenBaoStandby(t *testing.T) {
-	harness.OnlyOnOpenBao(t)
 	realtest.Long(t)
+	harness.OnlyOnOpenBao(t)
 	beginRollbacks(t)
 	active, n := harness.NewRaftVault(t), newNode(t, "redis")
 	active.Must(t, http.MethodPost, "sys/namespaces/team", nil)
