@@ -17,8 +17,7 @@ import (
 )
 
 // A LogLogin gives a command access to the revocation log. It uses the operator's token if there
-// is one, and the host's own login otherwise or if Vault refuses that token. The host's login
-// comes first if VAULT_ADDR or VAULT_NAMESPACE may select another deployment's Vault.
+// is one, and the host's own login otherwise or if Vault refuses that token.
 //
 // It logs in only at the first request, so that Vault cannot delay a revocation in Redis.
 type LogLogin struct {
@@ -29,15 +28,30 @@ type LogLogin struct {
 	cleanup func()
 }
 
+// A LogVault says whose log a command writes if VAULT_ADDR or VAULT_NAMESPACE overrides the
+// configuration, and so may select another deployment's Vault or a restored copy.
+type LogVault int
+
+const (
+	// ConfiguredVault is for a command that changes only the configured Redis. The host's login
+	// comes first.
+	ConfiguredVault LogVault = iota
+	// OperatorsVault is for a command that changes keys in the Vault that the variables select. It
+	// uses only the operator's token.
+	OperatorsVault
+)
+
 // NewLogLogin returns a login for cfg's log. The caller must close it.
-func NewLogLogin(cmd *cobra.Command, cfg *config.Config, logger *slog.Logger) *LogLogin {
+func NewLogLogin(cmd *cobra.Command, cfg *config.Config, vault LogVault, logger *slog.Logger) *LogLogin {
 	operator := AsOperator(cmd, cfg)
 	openService, cleanup := ServiceLogins(cmd, cfg.Vault)
 	l := &LogLogin{cleanup: cleanup, logins: []func() (*vaultapi.Conn, error){
 		sync.OnceValues(func() (*vaultapi.Conn, error) { return operator.Open(CheckTimeout) }),
 		sync.OnceValues(func() (*vaultapi.Conn, error) { return openService(cfg.Vault.Auth) }),
 	}}
-	if operator.Overridden() {
+	if operator.Overridden() && vault == OperatorsVault {
+		l.logins = l.logins[:1]
+	} else if operator.Overridden() {
 		slices.Reverse(l.logins)
 	}
 	l.Log = connect.RevocationLog(cfg, l, logger, nil)
@@ -75,7 +89,7 @@ func (l *LogLogin) send(request func(*vaultapi.Conn) (vaultapi.Meta, error)) (me
 	return meta, fmt.Errorf("%w: %w", errNoLogLogin, refusals)
 }
 
-var errNoLogLogin = errors.New("Vault accepts neither a token of yours nor this host's login") //nolint:staticcheck // ST1005: a proper noun
+var errNoLogLogin = errors.New("Vault accepts none of this command's logins") //nolint:staticcheck // ST1005: a proper noun
 
 func isRefusal(err error) bool {
 	return slices.ContainsFunc([]error{vaultapi.ErrPermissionDenied, vaultapi.ErrTokenInvalid, vaultapi.ErrLoginRejected, vaultapi.ErrUnreadable},
@@ -85,7 +99,7 @@ func isRefusal(err error) bool {
 // LogRemedy says what to do after err kept a command from writing the revocation log.
 func LogRemedy(cfg *config.Config, err error) string {
 	if errors.Is(err, errNoLogLogin) {
-		return "run the command again on a Signet host as root, or with a token that has the rule for the log in the policy " +
+		return "run the command again on a Signet host as root and without VAULT_ADDR, or with a token that has the rule for the log in the policy " +
 			cfg.Name.KeyOperator() + "; after an upgrade, first run `signet vault init`"
 	}
 	if remedy := revocationlog.Remedy(err); remedy != "" {

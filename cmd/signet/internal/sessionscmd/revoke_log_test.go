@@ -101,7 +101,7 @@ func TestRevokeChoosesItsVaultLogin(t *testing.T) {
 				f.sessions(clitest.ExitOK, args...)
 			} else {
 				_, stderr := f.sessions(clitest.ExitFailed, args...)
-				clitest.WantContains(t, stderr, "neither a token of yours nor this host's login", "signet-key-operator")
+				clitest.WantContains(t, stderr, "none of this command's logins", "signet-key-operator")
 			}
 
 			mu.Lock()
@@ -167,4 +167,20 @@ func TestRevokeAllLogsItsTime(t *testing.T) {
 	if _, head := readLog(t, d.Vault); head.LogoutAll() < before || head.LogoutAll() > time.Now().UnixMilli() {
 		t.Errorf("got the time %d, want one from %d until now", head.LogoutAll(), before)
 	}
+}
+
+// A rehearsal on a restored copy of Vault must not log out the users in production.
+func TestRevokeAllInAnotherVaultLeavesConfiguredDeploymentAlone(t *testing.T) {
+	d := clitest.NewDeployment(t)
+	other, address := clitest.FakeTransit(t)
+	t.Setenv("UNSET", "host")
+	t.Setenv("VAULT_ADDR", address)
+
+	signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--yes")
+
+	_, configured := readLog(t, d.Vault)
+	_, selected := readLog(t, other)
+	expect.Equal(t, "the time in the configured Vault", configured.LogoutAll(), 0)
+	expect.Equal(t, "the selected Vault has the time", selected.LogoutAll() > 0, true)
+	expect.Equal(t, "keys in Redis", len(d.Redis.Keys()), 0)
 }
