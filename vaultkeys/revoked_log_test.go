@@ -107,3 +107,23 @@ func TestFirstLoadCopiesLoggedKIDToRedis(t *testing.T) {
 	}
 	expect.Equal(t, "kids in Redis", listed, []string{kid})
 }
+
+func TestLogThatRejectsWritesDoesNotStopSigning(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, withLog)
+	kid := esKID(t, f, 1)
+	if err := newLog(f.vault).AppendKIDs(t.Context(), []string{kid}); err != nil {
+		t.Fatal(err)
+	}
+	f.vault.Rotate("es")
+	f.vault.Fail(func(op, path string) error {
+		if op == "write" && strings.Contains(path, "-revocations/") {
+			return vaultapi.ErrUnavailable
+		}
+		return nil
+	})
+
+	f.load(t)
+
+	expect.Equal(t, "published kids", f.kids(t), []string{esKID(t, f, 2)})
+}

@@ -6,6 +6,7 @@
 //	the status, remedies and metrics     status.go
 //	queuing and sharing writes           log.go
 //	one write, and making room for it    write.go
+//	letting a slow writer through        turn.go
 //	reading the log from a position      replay.go
 //	erasing, checking and replacing it   maintain.go
 //

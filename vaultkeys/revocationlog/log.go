@@ -58,6 +58,8 @@ type Log struct {
 	confirmed   atomic.Bool
 	vaultOffset atomic.Int64 // how far Vault's clock is ahead, as a Duration
 	discardedAt atomic.Pointer[time.Time]
+	turnReadAt  atomic.Pointer[time.Time]
+	ownTurn     atomic.Int64 // the time in the last turn that this process asked for
 
 	mu        sync.Mutex // guards the fields below; never held during a request to Vault
 	waiting   []*request

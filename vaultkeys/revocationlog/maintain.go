@@ -103,16 +103,16 @@ func (l *Log) Replace(ctx context.Context) error {
 	}
 
 	// An empty segment takes the place of each one that is lost. The head's own slot is unused, so
-	// it gets the number of an earlier round.
+	// it gets another log's ID.
 	for number := head.First; number <= head.Number; number++ {
-		_, err := l.loadFull(ctx, head, number)
-		if !errors.Is(err, ErrUnreadable) {
-			if err != nil {
-				return err
-			}
+		slot, err := l.load(ctx, l.slotName(number))
+		if err != nil && !errors.Is(err, ErrUnreadable) {
+			return err
+		}
+		if slot.Log == head.Log && slot.Number >= number { // a busy log may have reused the slot
 			continue
 		}
-		empty := &segment{Number: number}
+		empty := &segment{Number: number, version: slot.version}
 		l.start(empty)
 		if number < head.Number {
 			empty.Log = head.Log
@@ -124,10 +124,18 @@ func (l *Log) Replace(ctx context.Context) error {
 	return nil
 }
 
-// overwrite writes a secret whose version cannot be read from the secret itself.
-func (l *Log) overwrite(ctx context.Context, name string, s *segment) (err error) {
-	if s.version, _, err = l.metadata(ctx, name); err != nil {
+// overwrite is like store, but also replaces a deleted secret. It leaves a secret alone that a
+// replica has written since it was read.
+func (l *Log) overwrite(ctx context.Context, name string, s *segment) error {
+	version, deleted, err := l.metadata(ctx, name)
+	if err != nil {
 		return err
+	}
+	if deleted {
+		s.version = version
+	}
+	if s.version != version {
+		return nil
 	}
 	return l.store(ctx, name, s)
 }

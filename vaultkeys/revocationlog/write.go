@@ -1,6 +1,7 @@
 package revocationlog
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -23,7 +24,9 @@ var errTooManyKIDs = fmt.Errorf("the revocation log is limited to %d revoked kid
 // It never starts from a remembered head. A restored Vault counts versions again, so check-and-set
 // could succeed with a head from before the restore.
 func (l *Log) updateHead(ctx context.Context, change func(*segment) error) (*Head, error) {
-	const attempts = 20 // about two seconds, which also lets a standby catch up
+	const attempts = 40 // about five seconds, which also lets a standby catch up
+	l.awaitTurn(ctx)
+	askAt := time.Now().Add(turnPoll)
 	for attempt, backoff := 1, 4*time.Millisecond; ; attempt, backoff = attempt+1, min(2*backoff, 250*time.Millisecond) {
 		s, err := l.load(ctx, headName)
 		if err != nil {
@@ -39,6 +42,10 @@ func (l *Log) updateHead(ctx context.Context, change func(*segment) error) (*Hea
 		}
 		conflict := errors.Is(err, vaultapi.ErrBadRequest) || errors.Is(err, vaultapi.ErrConflict)
 		if conflict && attempt < attempts && wait.Sleep(ctx, mathrand.N(backoff)) { //nolint:gosec // G404: not security-sensitive
+			if !missing && time.Now().After(askAt) {
+				l.askForTurn(ctx)
+				askAt = time.Now().Add(turnLength)
+			}
 			continue
 		}
 
@@ -110,15 +117,15 @@ func (s *segment) withoutKnown(entries []Entry) (unknown []Entry) {
 	return unknown
 }
 
-// seal copies a full head to its slot, and makes it the next, empty head. A full head gains no
-// writes, so writers that race here copy the same entries.
+// seal copies a full head to its slot, and makes it the next, empty head. Another writer may have
+// copied it already. That copy can be outdated, because a full head gains room as entries expire.
 func (l *Log) seal(ctx context.Context, head *segment) error {
 	name := l.slotName(head.Number)
 	slot, err := l.load(ctx, name)
 	if err != nil && !errors.Is(err, ErrUnreadable) {
 		return err
 	}
-	if slot.Log != head.Log || slot.Number < head.Number {
+	if slot.Log != head.Log || cmp.Or(cmp.Compare(slot.Number, head.Number), cmp.Compare(len(slot.Writes), len(head.Writes))) < 0 {
 		full := &segment{Format: formatVersion, Log: head.Log, Number: head.Number, Writes: head.Writes, version: slot.version}
 		if err := l.store(ctx, name, full); err != nil {
 			return l.explainSlot(err, name, slot)
