@@ -1,6 +1,7 @@
 package redisconn
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"net"
@@ -8,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/redis/go-redis/v9"
 )
 
 // A connSet holds a client's open connections. go-redis keeps them in two pools, one of them
@@ -33,6 +36,38 @@ func (s *connSet) all() []*trackedConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.conns))
+}
+
+func (s *connSet) retireAll() {
+	for _, conn := range s.all() {
+		conn.retire()
+	}
+}
+
+// TrackConnections returns a function that keeps client from using any open connection again. Call
+// it before the client's first request.
+func TrackConnections(client *redis.Client) (retireAll func()) {
+	h := &trackingHook{}
+	client.AddHook(h)
+	return h.conns.retireAll
+}
+
+type trackingHook struct{ conns connSet }
+
+func (h *trackingHook) DialHook(next redis.DialHook) redis.DialHook {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		socket, err := next(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return h.conns.add(socket), nil
+	}
+}
+
+func (*trackingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (*trackingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
 }
 
 // A trackedConn is a member of a connSet.

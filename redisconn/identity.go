@@ -12,7 +12,9 @@ import (
 // support INFO.
 type ServerInfo struct {
 	RunID string // changes when the server restarts
-	// ReplicationID changes when the server is promoted, or copies another server's data.
+	// ReplicationID changes when the server is promoted, or copies another server's data. A
+	// primary's own ID also changes when a first replica or a backup connects, so this is the ID and
+	// the offset of the primary that it replaced.
 	ReplicationID string
 	IsReplica     bool
 	MayEvict      bool  // the server has a policy other than noeviction
@@ -35,9 +37,13 @@ func ReadServerInfo(ctx context.Context, conn redis.Cmdable) (ServerInfo, error)
 
 	info := parseInfo(text)
 	evicted, _ := strconv.ParseInt(info["evicted_keys"], 10, 64) // zero if it is missing
+	replicationID := info["master_replid"]
+	if info["role"] == "master" && info["run_id"] != "" {
+		replicationID = info["master_replid2"] + ":" + info["second_repl_offset"]
+	}
 	return ServerInfo{
 		RunID:         info["run_id"],
-		ReplicationID: info["master_replid"],
+		ReplicationID: replicationID,
 		IsReplica:     info["role"] == "slave",
 		MayEvict:      info["maxmemory_policy"] != "" && info["maxmemory_policy"] != "noeviction",
 		Evicted:       evicted,

@@ -73,7 +73,5 @@ func isReadOnly(err error) bool {
 
 func (h *readOnlyHook) retireAll() {
 	h.lastSeen.Store(new(time.Now()))
-	for _, conn := range h.conns.all() {
-		conn.retire()
-	}
+	h.conns.retireAll()
 }

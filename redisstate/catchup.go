@@ -37,7 +37,12 @@ func (g *Guard) syncAndUnlock(ctx context.Context, s *server) error {
 
 func (g *Guard) sync(ctx context.Context, s *server) error {
 	p, err := g.probe(ctx, s)
-	s.update(func(state *serverState) { state.down = err != nil })
+	s.update(func(state *serverState) {
+		if state.down && err == nil { // the other primaries' replays have skipped its keys
+			state.faultAt = time.Now()
+		}
+		state.down = err != nil
+	})
 	if err != nil {
 		if s.state().identity == "" { // it may have restarted, and could not tell
 			s.distrust()
@@ -132,6 +137,9 @@ func (g *Guard) catchUp(ctx context.Context, s *server, epoch uint64, p probe, f
 		LogoutAll: g.LogoutAll(),
 	}
 	if lost := head.Lost(from.Position); lost != 0 {
+		if g.cluster != nil && p.text == "" && g.mayReceiveCursor(s) {
+			return errNoCursor
+		}
 		next.Lost = max(next.Lost, lost+g.cfg.ClockSkew.Milliseconds())
 	}
 
@@ -173,6 +181,20 @@ func (g *Guard) catchUp(ctx context.Context, s *server, epoch uint64, p probe, f
 	s.update(func(state *serverState) { state.replay = state.replay && s.epoch.Load() != epoch })
 	g.remember(s, p.key, next)
 	return nil
+}
+
+var errNoCursor = errors.New("the primary has no cursor, and the log is full")
+
+// mayReceiveCursor reports whether it is too early to take a missing cursor for a loss. If its slot
+// has just migrated, a replica that has trusted s all along writes it again at its next sync.
+func (g *Guard) mayReceiveCursor(s *server) (early bool) {
+	s.update(func(state *serverState) {
+		if state.missedAt.IsZero() {
+			state.missedAt = g.cfg.Now()
+		}
+		early = g.cfg.Now().Sub(state.missedAt) < 5*syncInterval
+	})
+	return early
 }
 
 // awaitPrimary waits until a Redis replica, which accepts no writes, has received a cursor that

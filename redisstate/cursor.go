@@ -124,7 +124,9 @@ func (g *Guard) writeCursor(ctx context.Context, s *server, p probe, c cursor) e
 
 // remember notes the cursor that s has, and makes its times take effect.
 func (g *Guard) remember(s *server, key string, c cursor) {
-	s.update(func(state *serverState) { state.key, state.cursor, state.heir = key, c, false })
+	s.update(func(state *serverState) {
+		state.key, state.cursor, state.heir, state.missedAt = key, c, false, time.Time{}
+	})
 	if c.Lost != 0 {
 		g.anyLost.Store(true)
 	}

@@ -27,7 +27,7 @@ type GuardConfig struct {
 	OnLogoutAll func()
 	Logger      *slog.Logger // defaults to slog.Default()
 	Registerer  prometheus.Registerer
-	Now         func() time.Time // times the pause after evictions; defaults to time.Now
+	Now         func() time.Time // times the pauses before a catch-up; defaults to time.Now
 }
 
 // A Guard writes revocations to the log in Vault, applies that log to Redis, and keeps requests

@@ -29,16 +29,20 @@ type server struct {
 
 type serverState struct {
 	client       *redis.Client
+	retire       func() // the client's open connections
 	identity     string
 	distrustedAt time.Time
-	evicted      int64 // the count at the last probe
+	faultAt      time.Time // of its own last reason for distrust
+	inheritedAt  time.Time // when it last inherited another primary's
+	evicted      int64     // the count at the last probe
 	evictedAt    time.Time
 
-	key    string // of the cursor
-	cursor cursor // as last read or written
-	heir   bool   // the cursor comes from the primaries whose slots this new one took
-	lost   int64  // the least Lost, which came with slots from another primary
-	replay bool   // the whole log is due
+	key      string    // of the cursor
+	cursor   cursor    // as last read or written
+	heir     bool      // the cursor comes from the primaries whose slots this new one took
+	lost     int64     // the least Lost, which came with slots from another primary
+	replay   bool      // the whole log is due
+	missedAt time.Time // since when it has had no cursor, although the log is full
 
 	tried bool  // a sync has ended
 	down  bool  // the last probe failed
@@ -67,8 +71,14 @@ func (s *server) trust(epoch uint64) bool { return s.epoch.CompareAndSwap(epoch,
 
 func (s *server) distrust() { s.update(func(*serverState) { s.distrustLocked() }) }
 
-// distrustLocked starts a new epoch without trust. mu must be held.
+// distrustLocked notes a reason for distrust. mu must be held.
 func (s *server) distrustLocked() {
+	s.known.faultAt = time.Now()
+	s.endEpochLocked()
+}
+
+// endEpochLocked starts a new epoch without trust. mu must be held.
+func (s *server) endEpochLocked() {
 	for {
 		epoch := s.epoch.Load()
 		if epoch%2 == 1 {
@@ -85,6 +95,9 @@ func (s *server) identify(info redisconn.ServerInfo) (changed bool) {
 	s.update(func(state *serverState) {
 		changed = state.identity != info.Identity()
 		if changed {
+			if state.identity != "" {
+				state.retire() // a load balancer leaves them with the former server
+			}
 			s.distrustLocked()
 			state.identity, state.distrustedAt = info.Identity(), time.Now()
 		}
@@ -113,9 +126,10 @@ func (g *Guard) watch(client *redis.Client) *server {
 			FailureMessage:  "cannot bring Redis up to date with the revocation log",
 			RecoveryMessage: "Redis is up to date with the revocation log",
 		}}
+		s.known.faultAt = time.Now()
 		g.servers[options.Addr] = s
 	}
-	s.update(func(state *serverState) { state.client = client })
+	s.update(func(state *serverState) { state.client, state.retire = client, redisconn.TrackConnections(client) })
 
 	options.OnConnect = func(ctx context.Context, conn *redis.Conn) error {
 		info, err := redisconn.ReadServerInfo(ctx, conn)
@@ -232,10 +246,14 @@ func (g *Guard) slotBoundaries(ctx context.Context) string {
 // followSlots gives the primaries after a migration the faults and the progress of those before
 // it, because any of them may have received slots from any other.
 func followSlots(before, after []*server) {
-	healthy, lost, progress := true, int64(0), cursor{}
+	var faultAt time.Time // the latest of an untrusted primary
+	lost, progress := int64(0), cursor{}
 	for _, s := range before {
-		progress = s.state().cursor
-		healthy, lost = healthy && s.trusted(), max(lost, progress.Lost)
+		state := s.state()
+		progress, lost = state.cursor, max(lost, state.cursor.Lost)
+		if !s.trusted() && state.faultAt.After(faultAt) {
+			faultAt = state.faultAt
+		}
 	}
 	// A primary that takes the place of another, in a failover, has a history of its own.
 	grown := !slices.ContainsFunc(before, func(s *server) bool { return !slices.Contains(after, s) })
@@ -244,9 +262,11 @@ func followSlots(before, after []*server) {
 		s.update(func(state *serverState) {
 			state.lost = lost
 			switch {
-			case !healthy:
-				s.distrustLocked()
-				state.replay = true
+			// A replay covers all primaries' keys, so one is enough for each fault. Starting again
+			// at every move would keep it from ending before a resharding does.
+			case faultAt.After(state.inheritedAt):
+				s.endEpochLocked()
+				state.replay, state.inheritedAt = true, time.Now()
 			case grown && !slices.Contains(before, s):
 				state.cursor, state.heir = progress, true
 			}
