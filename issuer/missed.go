@@ -11,7 +11,7 @@ import (
 // The reasons why a revocation is known to have missed.
 var (
 	ErrUnknownClient     = errors.New("Signet has never known that client") //nolint:staticcheck // ST1005: a proper noun
-	ErrImpossibleSubject = errors.New("no token can have that subject")
+	ErrImpossibleSubject = errors.New("no current client can have a token for that subject")
 )
 
 // Missed explains why a revocation for o ended no session, if the cause must be a mistake. It
@@ -45,7 +45,7 @@ func (i *Issuer) rejectIfMissed(ctx context.Context, o refresh.Owner) error {
 	case errors.Is(err, ErrUnknownClient):
 		return Reject(InvalidRequest, "no session was revoked, and %v; check the client's ID", err)
 	case err != nil:
-		return Reject(InvalidRequest, "no session was revoked, and %v here; send the subject exactly as in the token's sub claim, including any prefix", err)
+		return Reject(InvalidRequest, "no session was revoked, and %v; send the subject exactly as in the token's sub claim, including any prefix, or name the removed client", err)
 	}
 	return nil
 }

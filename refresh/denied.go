@@ -17,8 +17,7 @@ type AccessToken struct {
 	Subject  string
 	ClientID string    // the token's client, which may differ from the session's
 	IssuedAt time.Time // ignored if ClientID is the session's client
-	// Login is the [Login.Reference] of a token that came from an identity provider's token, and has
-	// no session.
+	// Login is the [Login.Reference] of a token that came from an identity provider's token.
 	Login string
 }
 
@@ -81,26 +80,24 @@ func (s *Store) Denied(ctx context.Context, t AccessToken) (denied bool, err err
 func (s *Store) queueStatusReads(ctx context.Context, pipe redis.Pipeliner, t AccessToken) func() (denied bool, err error) {
 	owner := Owner{Subject: t.Subject, ClientID: t.ClientID}
 	keys := s.keyspace.revokedBeforeKeys(owner)
+	login := s.keyspace.parseReference(t.Login)
+	readTimes := s.queueRevokedBeforeReads(ctx, pipe, login.appendKeys(slices.Clip(keys)))
 	if t.SID == "" {
-		signedAt, logoutKeys := s.keyspace.parseReference(t.Login)
-		readTimes := s.queueRevokedBeforeReads(ctx, pipe, slices.Concat(keys, logoutKeys))
 		return func() (bool, error) {
 			times, err := readTimes()
 			revokedBefore := latestOf(times, keys)
 			if t.Subject != t.ClientID {
 				revokedBefore = max(revokedBefore, s.cfg.Guard.LogoutAll())
 			}
-			loggedOut := t.Login != "" && signedAt <= latestOf(times, logoutKeys)
-			return loggedOut || s.coversIssuedAt(revokedBefore, t.IssuedAt), err
+			return login.isLoggedOut(times) || s.coversIssuedAt(revokedBefore, t.IssuedAt), err
 		}
 	}
 
-	readTimes := s.queueRevokedBeforeReads(ctx, pipe, keys)
 	readRecords := s.queueRecords(ctx, pipe, []string{t.SID})
 	return func() (bool, error) {
 		times, err := readTimes()
-		if err != nil {
-			return false, err
+		if err != nil || login.isLoggedOut(times) {
+			return err == nil, err
 		}
 		now, records, err := readRecords()
 		if err != nil {
@@ -125,7 +122,7 @@ func (s *Store) queueStatusReads(ctx context.Context, pipe redis.Pipeliner, t Ac
 		if s.coversIssuedAt(latestOf(times, s.keyspace.clientRevokedBeforeKeys(owner)), t.IssuedAt) {
 			return true, nil
 		}
-		revokedBefore, err := s.latestRevokedBefore(ctx, session.owner())
+		revokedBefore, err := s.latestRevokedBefore(ctx, &session)
 		if err != nil {
 			return false, err
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"signet/internal/errmark"
 	"signet/redisstate"
 )
 
@@ -44,14 +45,16 @@ func (s *Store) registerKinds() {
 		Name:   kindLogout,
 		Keys:   []string{"nu:"},
 		Script: revokeUntilScript,
-		Args:   []any{s.logoutTTL().Milliseconds()},
 		Expand: s.sessionsOfLogout,
 	})
 }
 
 // record logs revocations, which may be acknowledged once it succeeds.
 func (s *Store) record(ctx context.Context, entries ...redisstate.Entry) error {
-	return unavailable("logging a revocation", s.cfg.Guard.Record(ctx, entries...))
+	if err := s.cfg.Guard.Record(ctx, entries...); err != nil {
+		return errmark.With(err, ErrUnavailable) // without its text, because sessions may work
+	}
+	return nil
 }
 
 // sessionEntry returns the entry that revokes a session until it would have expired. The verdict

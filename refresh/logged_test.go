@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -340,4 +341,55 @@ func TestEntryCannotWriteToAnotherKindOfKey(t *testing.T) {
 
 	expect.Equal(t, "keys", w.shards[0].Keys(), []string{"signet:jti:log:{0}"})
 	expect.Equal(t, "alarm", p.log.Status().DiscardedAt.IsZero(), false)
+}
+
+func TestProvidersLogoutReachesSessionsWhoseIndexIsLost(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.startSynced()
+	u := w.mustLogIn(p)
+	for _, key := range w.shards[0].Keys() {
+		if strings.HasPrefix(key, "signet:u:") { // in a cluster, it can be on another shard
+			w.shards[0].Del(key)
+		}
+	}
+
+	w.must(named("provider's logout").revoke(t.Context(), p, u))
+	w.shards[0].FastForward(2 * refresh.MaxLoginAge)
+
+	w.wantAccess(p, u, 0)
+	expect.Equal(t, "the session refreshes", u.refresh(t.Context(), p) == nil, false)
+}
+
+// The provider's token has no sid, so it may belong to another device than the logout.
+func TestSessionNameRevokesOnlyEarlierExchanges(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p, logoutAt := w.startSynced(), time.Now()
+	login := refresh.Login{Names: []string{"user"}, SessionNames: []string{"without sid"}, SignedAt: logoutAt.Add(-time.Minute)}
+	_, err := p.RevokeLogin(t.Context(), "without sid", logoutAt)
+	w.must(err)
+
+	for after, want := range map[time.Duration]bool{-time.Second: true, time.Second: false} {
+		denied, err := p.Denied(t.Context(), refresh.AccessToken{ID: "a", Subject: "u", ClientID: "c", Login: login.Reference(logoutAt.Add(after))})
+		w.must(err)
+		expect.Equal(t, "denied if exchanged after "+after.String(), denied, want)
+	}
+}
+
+func TestMissingCursorInClusterIsNoLossAtFirst(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 3)
+	w.slots = 3
+	w.overflow(w.startSynced())
+	w.shards[0].FlushAll()
+	p := w.start()
+
+	_ = p.guard.Sync(t.Context())
+	expect.Equal(t, "untrusted primaries", p.guard.Status().Untrusted, 1)
+	expect.Equal(t, "time of the loss", p.guard.Status().Lost, 0)
+
+	w.now = w.now.Add(time.Minute)
+	w.must(p.guard.Sync(t.Context()))
+	expect.Equal(t, "there is a loss", p.guard.Status().Lost > 0, true)
 }

@@ -194,8 +194,10 @@ type process struct {
 	kill   func() error
 }
 
-func (w *world) start() *process {
-	db, logger := w.connect(), slog.New(slog.DiscardHandler)
+func (w *world) start() *process { return w.startWith(w.connect()) }
+
+func (w *world) startWith(db redis.UniversalClient) *process {
+	logger := slog.New(slog.DiscardHandler)
 	w.t.Cleanup(func() { _ = db.Close() }) // a killed process has closed it
 	log := revocationlog.New(revocationlog.Config{
 		Vault:         w.vault,
@@ -238,18 +240,19 @@ func (w *world) logIn(p *process) (*user, error) {
 	w.names++
 	ctx, name := w.t.Context(), strconv.Itoa(w.names)
 	u := &user{owner: refresh.Owner{Subject: "user:" + name, ClientID: "client" + name}}
-	used, session, err := p.Create(ctx, refresh.NewFamily(), refresh.Session{ClientID: u.owner.ClientID, Subject: u.owner.Subject})
+	u.login = refresh.Login{Names: []string{"\x00login" + name}, SignedAt: time.Now()}
+	reference := u.login.Reference(time.Now())
+	used, session, err := p.Create(ctx, refresh.NewFamily(), refresh.Session{ClientID: u.owner.ClientID, Subject: u.owner.Subject, Login: reference})
 	if err != nil {
 		return nil, err
 	}
 
-	u.login = refresh.Login{Names: []string{"\x00login" + name}, SignedAt: time.Now()}
 	if _, err := p.AddLogin(ctx, &session, u.login); err != nil {
 		return nil, err
 	}
-	u.token = refresh.AccessToken{ID: "a" + name, SID: session.SID, Subject: u.owner.Subject, ClientID: u.owner.ClientID, IssuedAt: time.Now()}
+	u.token = refresh.AccessToken{ID: "a" + name, SID: session.SID, Subject: u.owner.Subject, ClientID: u.owner.ClientID, IssuedAt: time.Now(), Login: reference}
 	u.sessionless = u.token
-	u.sessionless.ID, u.sessionless.SID, u.sessionless.Login = "b"+name, "", u.login.Reference()
+	u.sessionless.ID, u.sessionless.SID = "b"+name, ""
 
 	u.used, u.newest = used, used
 	return u, u.refresh(ctx, p)
