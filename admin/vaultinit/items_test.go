@@ -107,7 +107,7 @@ func TestEveryLayoutKeepsWarningsAndNextSteps(t *testing.T) {
 		},
 		"key operator lacks a ring": {
 			prepare: func(f *fakeVault, _ *vaultinit.Config) { f.stored[keyOperatorPath]["policy"] = `path "other" {}` },
-			want:    "a key operator cannot revoke those keys",
+			want:    "a key operator cannot complete a revocation",
 		},
 		"key operator policy denied": {
 			prepare: func(f *fakeVault, _ *vaultinit.Config) {

@@ -3,6 +3,8 @@ package vaultinit
 import (
 	"context"
 	"errors"
+	"regexp"
+	"slices"
 
 	"signet/vaultkeys/revocationlog"
 	"signet/vaultkeys/vaultapi"
@@ -37,11 +39,22 @@ func (p *planner) logEngineStep(ctx context.Context) ([]step, error) {
 }
 
 func (p *planner) mountLogEngine(ctx context.Context) error {
-	err := p.write(ctx, "sys/mounts/"+p.cfg.LogMount(), map[string]string{"type": "kv-v2", "description": "Signet"})
-	if errors.Is(err, vaultapi.ErrPermissionDenied) {
-		return errors.Join(err, errors.New("use a token with the policy in this release's deploy/vault/operator.hcl"))
+	return p.write(ctx, "sys/mounts/"+p.cfg.LogMount(), map[string]string{"type": "kv-v2", "description": "Signet"})
+}
+
+// logRules matches the issuer policy's rules for the log's directory and its engine's settings.
+var logRules = regexp.MustCompile(`(?m)^path "(\S+/data/\S+)/\*" \{[^}]*\}\s*path "(\S+/config)"`)
+
+// checkLogMove adds a problem if the stored issuer policy has the log in another directory. It
+// then returns the path of that engine's settings, whose loss needs no problem of its own.
+func (p *planner) checkLogMove(issuerPolicy string) (formerSettings string) {
+	m := logRules.FindStringSubmatch(issuerPolicy)
+	if m == nil || slices.Contains(pathsOf(issuerPolicy), p.cfg.LogSecrets()) {
+		return ""
 	}
-	return err
+	p.addProblem("this deployment's revocation log is in %s, which running replicas still use: restore vault.revocation_log; "+
+		"to move the log, follow docs/revocations.md#move-the-log, because `signet vault init --narrow-policies` stops each replica's logouts until it restarts", m[1])
+	return m[2]
 }
 
 // logSteps returns the steps that configure the log's engine, and replace an unreadable log. They
@@ -66,6 +79,8 @@ func (p *planner) logSteps(ctx context.Context) ([]step, error) {
 		return steps, nil
 	case errors.Is(err, vaultapi.ErrPermissionDenied): // replicas report an unreadable log too
 		out.optional, out.denied = true, true
+		out.remedy = "give your token the revocation log's rules in operator.hcl, for " +
+			p.cfg.LogSecrets() + " and " + revocationlog.MetadataPath(p.cfg.LogSecrets())
 	case errors.Is(err, revocationlog.ErrUnreadable):
 		out.differs, out.apply, out.note = true, log.Replace, "unreadable; keeps what can be read"
 		p.warnings = append(p.warnings, "warning: "+err.Error()+". Redis now has the only copy of the revocations that were lost, so back it up.")

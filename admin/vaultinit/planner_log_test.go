@@ -90,27 +90,61 @@ func TestUnreadableLogIsReplaced(t *testing.T) {
 	}
 }
 
-func TestOperatorOfPreviousReleaseIsSentToNewPolicy(t *testing.T) {
+// The command adds the remedy to any denial, so Run must not add it too.
+func TestDeniedLogMountLeavesRemedyToCommand(t *testing.T) {
 	t.Parallel()
 	f := newFakeVault()
 	f.fail["write sys/mounts/signet-revocations"] = vaultapi.ErrPermissionDenied
 
 	_, err := run(t, f, nil)
 
-	wantError(t, err, "deploy/vault/operator.hcl")
+	if !vaultapi.DeniedByPolicy(err) || strings.Contains(err.Error(), "operator.hcl") {
+		t.Errorf("got %v, want a denial without a remedy", err)
+	}
 }
 
 func TestMovingLogRequiresNarrowPolicies(t *testing.T) {
 	t.Parallel()
+	for _, path := range []string{"team/data/signet", "signet-revocations/data/other"} {
+		t.Run(path, func(t *testing.T) {
+			f := newFakeVault()
+			f.stored["sys/mounts"]["team/"] = kvEngine("2")
+			mustRun(t, f, nil)
+
+			_, err := run(t, f, withLog(path))
+
+			wantError(t, err, "revocation log is in signet-revocations/data/log,", "--narrow-policies")
+			expect.Equal(t, "problems", strings.Count(err.Error(), "--narrow-policies"), 1)
+			wantWrites(t, f)
+			mustRun(t, f, func(c *vaultinit.Config) { c.RevocationLog, c.NarrowPolicies = path, true })
+		})
+	}
+}
+
+func TestAddedKVRuleIsNotAMovedLog(t *testing.T) {
+	t.Parallel()
+	const issuerPolicy = "sys/policies/acl/signet-issuer"
 	f := newFakeVault()
-	f.stored["sys/mounts"]["team/"] = kvEngine("2")
+	mustRun(t, f, nil)
+	current, _ := f.stored[issuerPolicy]["policy"].(string)
+	f.stored[issuerPolicy]["policy"] = `path "signet-revocations/data/other/*" {}` + "\n" + current
+
 	mustRun(t, f, nil)
 
-	_, err := run(t, f, withLog("team/data/signet"))
+	wantWrites(t, f, issuerPolicy)
+}
 
-	wantError(t, err, "revocation log is in signet-revocations/", "--narrow-policies")
-	wantWrites(t, f)
-	mustRun(t, f, func(c *vaultinit.Config) { c.RevocationLog, c.NarrowPolicies = "team/data/signet", true })
+func TestDeniedLogIsReportedWithItsPaths(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	f.stored["sys/mounts"]["team/"] = kvEngine("2")
+	f.fail["read team/data/signet/head"] = vaultapi.ErrPermissionDenied
+
+	out := mustRun(t, f, withLog("team/data/signet"))
+
+	if want := "team/data/signet/* and team/metadata/signet/*"; !strings.Contains(out, want) {
+		t.Errorf("the report lacks %q:\n%s", want, out)
+	}
 }
 
 func TestKeyOperatorPolicyGainsLog(t *testing.T) {

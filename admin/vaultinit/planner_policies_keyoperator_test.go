@@ -21,17 +21,19 @@ func strictDryRun(c *vaultinit.Config) {
 // does not cover.
 func TestKeyOperatorPolicy(t *testing.T) {
 	t.Parallel()
-	const web = `path "transit/keys/web" {}
+	const log = `path "signet-revocations/*" {}` + "\n"
+	const web = log + `path "transit/keys/web" {}
 path "transit/keys/web/*" {}
 `
 
 	for name, c := range map[string]struct{ policy, wantNote string }{
 		"covers one ring":         {policy: web, wantNote: "lacks rules for legacy:"},
-		"no HMAC rule":            {policy: `path "transit/keys/*" {}`, wantNote: "lacks rules for legacy:"},
+		"no HMAC rule":            {policy: log + `path "transit/keys/*" {}`, wantNote: "lacks rules for legacy:"},
 		"no trim rule":            {policy: web + `path "transit/+/legacy" {}` + "\n" + `path "transit/keys/legacy/rotate" {}`, wantNote: "lacks rules for legacy:"},
-		"covers no rings":         {policy: `path "kv/*" {}`, wantNote: "lacks rules for web, legacy:"},
-		"wildcards":               {policy: `path "transit/+/+" {}` + "\n" + `path "transit/keys/+/+" {}`},
-		"covers the whole engine": {policy: `path "transit/*" {}`},
+		"covers no rings":         {policy: log + `path "kv/*" {}`, wantNote: "lacks rules for web, legacy:"},
+		"wildcards":               {policy: log + `path "transit/+/+" {}` + "\n" + `path "transit/keys/+/+" {}`},
+		"covers the whole engine": {policy: log + `path "transit/*" {}`},
+		"no revocation log":       {policy: `path "transit/*" {}`, wantNote: "lacks rules for the revocation log:"},
 		"JSON policy":             {policy: `{"path": {"transit/*": {"capabilities": ["read", "update"]}}}`},
 	} {
 		t.Run(name, func(t *testing.T) {

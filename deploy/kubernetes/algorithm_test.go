@@ -94,6 +94,10 @@ func TestUpgradeCannotOmitKeyLocation(t *testing.T) {
 		{running: "{name: signet, vault: {transit_mount: transit}}", values: rings},
 		{running: "vault: {transit_mount: keys}", values: inVault("transit_mount: keys")},
 		{running: "vault: {namespace: shop}", values: inVault("namespace: ''")},
+		{running: "vault: {revocation_log: kv/data/a}", values: rings, wantErr: "omitting config.vault.revocation_log "},
+		{running: "vault: {revocation_log: kv/data/b}", values: inVault("revocation_log: kv/data/b")},
+		{running: "vault: {revocation_log: signet-revocations/data/log}", values: rings},
+		{running: "{name: shop, vault: {revocation_log: shop-revocations/data/log}}", values: rings + "  name: shop\n"},
 	} {
 		t.Run(c.running, func(t *testing.T) {
 			_, err := newFakeCluster(t, newConfigMap("signet", c.running)).upgrade("signet", loadValues(t, "minimal", c.values))

@@ -23,6 +23,7 @@ var kindNames = map[error]string{
 	vaultapi.ErrNotFound: "not found", vaultapi.ErrVersionRejected: "version", vaultapi.ErrBadRequest: "bad request",
 	vaultapi.ErrSealed: "sealed", vaultapi.ErrLogin: "login", vaultapi.ErrRateLimited: "rate limited",
 	vaultapi.ErrMalformed: "malformed", vaultapi.ErrNotMounted: "not mounted", vaultapi.ErrConflict: "conflict",
+	vaultapi.ErrDeleted: "deleted",
 }
 
 // kinds returns the sorted names of the errors in kindNames that err matches.
@@ -93,6 +94,10 @@ func TestErrorResponses(t *testing.T) {
 		"not found, null data":     {status: 404, body: `{"request_id":"r","data":null}`, want: []string{"not found"}, wantResult: "not_found"},
 		"not found, with warnings": {status: 404, body: `{"request_id":"r","data":{}}`, want: []string{"not found"}, wantResult: "not_found"},
 		"signing key not found":    {status: 400, body: errorBody("signing key not found"), want: []string{"not found"}, wantResult: "not_found"},
+		"deleted secret": {
+			status: 404, body: `{"request_id":"r","data":{"data":null,"metadata":{"deletion_time":"2027-01-05T05:00:00Z","version":3}}}`,
+			want: []string{"deleted", "not found"}, wantResult: "not_found",
+		},
 		"not mounted": {
 			status: 404, body: errorBody(`no handler for route "x". route entry not found.`),
 			want: []string{"not mounted", "not found"}, wantResult: "not_found",

@@ -38,11 +38,14 @@ func (c *checker) checkLog(ctx context.Context, id *identity) error {
 		return err
 	}
 	c.expect(err == nil, finding.Fail, spec.RevocationLog, fmt.Sprint(err), cmp.Or(revocationlog.Remedy(err), c.missingPermissionRemedy(id)))
-	if err != nil || id.isRoot() {
+	if err != nil {
 		return nil //nolint:nilerr // reported as a finding
 	}
 
 	head := spec.RevocationLog + "/head"
+	if err := c.checkLogDeletion(ctx, id, head); err != nil || id.isRoot() {
+		return err
+	}
 	capabilities, err := transit.Capabilities(ctx, id.conn, []string{head})
 	if isFatal(err) {
 		return err
@@ -50,6 +53,26 @@ func (c *checker) checkLog(ctx context.Context, id *identity) error {
 	if err == nil { // the check for excess permissions reports a token that cannot ask
 		c.expect(slices.Contains(capabilities[head], "create") && slices.Contains(capabilities[head], "update"), finding.Fail, spec.RevocationLog,
 			"the issuer's Vault token cannot write the revocation log", c.missingPermissionRemedy(id))
+	}
+	return nil
+}
+
+// checkLogDeletion reports a head that Vault has deleted, or will delete. A reader of the log takes
+// a deleted head for one that was never written, but no replica can write it.
+func (c *checker) checkLogDeletion(ctx context.Context, id *identity, head string) error {
+	var secret struct {
+		Metadata struct {
+			DeletionTime string `json:"deletion_time"`
+		} `json:"metadata"`
+	}
+	switch _, err := id.conn.Read(ctx, head, &secret); {
+	case isFatal(err):
+		return err
+	case errors.Is(err, vaultapi.ErrDeleted):
+		c.addFinding(finding.Fail, c.cfg.Spec.RevocationLog, "the log's head was deleted, so logouts receive a 503", revocationlog.Remedy(revocationlog.ErrUnreadable))
+	case secret.Metadata.DeletionTime != "":
+		c.addFinding(finding.Fail, c.cfg.Spec.RevocationLog, "Vault will delete the log's head at "+secret.Metadata.DeletionTime,
+			"have a Vault administrator run `vault write "+revocationlog.MetadataPath(head)+" delete_version_after=0s`, and then restart a replica, which writes a new version")
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package vaultcheck_test
 import (
 	"testing"
 
+	"signet/vaultkeys/revocationlog"
 	"signet/vaultkeys/vaultapi"
 )
 
@@ -36,6 +37,21 @@ func TestRevocationLog(t *testing.T) {
 				f.issuer.capabilities["signet-revocations/metadata/log/head"] = []string{"delete"}
 			},
 			"fail issuer: can delete the revocation log",
+		},
+		"head expires": {
+			func(t *testing.T, f *fixture) {
+				t.Helper()
+				log := revocationlog.New(revocationlog.Config{Vault: f.vault, Path: logPath})
+				if _, err := log.Append(t.Context(), revocationlog.Change{}); err != nil {
+					t.Fatal(err)
+				}
+				f.issuer.extra[logPath+"/head"] = map[string]any{"metadata": map[string]any{"deletion_time": "2026-04-01T00:00:00Z"}}
+			},
+			"fail " + logPath + ": Vault will delete the log's head at 2026-04-01T00:00:00Z",
+		},
+		"head was deleted": {
+			func(_ *testing.T, f *fixture) { f.issuer.fail[logPath+"/head"] = vaultapi.ErrDeleted },
+			"fail " + logPath + ": the log's head was deleted",
 		},
 		"overwritten": {
 			func(t *testing.T, f *fixture) {

@@ -36,7 +36,7 @@
 {{- toYaml $ring }}
 {{- end }}
 
-{{- /* Refuses to omit a setting that says where a running release's keys are in Vault. */}}
+{{- /* Refuses to omit a setting that says where a running release's keys or revocation log are in Vault. */}}
 {{- define "signet.checkKeyLocation" -}}
 {{- $running := include "signet.runningConfig" . | fromYaml }}
 {{- range $path, $default := dict "name" "signet" "vault.namespace" "" "vault.transit_mount" "transit" }}
@@ -46,6 +46,10 @@
 {{- if and (ne (get $old $key | default $default | toString) $default) (not (hasKey $new $key)) }}
 {{- fail (printf "omitting config.%s would select other keys in Vault and invalidate all tokens: %s; to reset the setting on purpose, set it to %q" $path (include "signet.restoreValues" $) $default) }}
 {{- end }}
+{{- end }}
+{{- $defaultLog := print ($running.name | default "signet") "-revocations/data/log" }}
+{{- if and (ne (get ($running.vault | default dict) "revocation_log" | default $defaultLog) $defaultLog) (not (hasKey .Values.config.vault "revocation_log")) }}
+{{- fail (printf "omitting config.vault.revocation_log would select another revocation log, which lacks the earlier revocations: %s; to move the log on purpose, set it to %q and follow docs/revocations.md#move-the-log" (include "signet.restoreValues" .) $defaultLog) }}
 {{- end }}
 {{- end }}
 

@@ -39,6 +39,14 @@ vault:
 	}
 	operator.Run(t, "vault", "check", "--config", config).Want(t, 0, " checks passed\n")
 
+	// The issuer cannot read a secret's metadata, so only the body of Vault's 404 shows a deletion.
+	const head = "signet-revocations/data/log/head"
+	vault.Must(t, http.MethodPut, head, map[string]any{"data": map[string]any{}})
+	vault.Must(t, http.MethodDelete, head, nil)
+	harness.Command{}.Run(t, "vault", "check", "--config", config).Want(t, 3, "was deleted", "signet vault init")
+	operator.Run(t, "vault", "init", "--config", config).Want(t, 0)
+	operator.Run(t, "vault", "check", "--config", config).Want(t, 0)
+
 	// Three request fields must be unhashed in Vault's audit log, so that auditors can
 	// reconcile them with Signet's records.
 	_, body := vault.Do(t, vault.RootToken, http.MethodGet, "sys/mounts/transit/tune", nil)
