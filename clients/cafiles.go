@@ -57,8 +57,8 @@ func (r caReader) bundle(path string) caBundle {
 	return *f.bundle
 }
 
-// loadCAs sets f.caFiles and updates their bundles. It includes the CAs of the last valid
-// entries, because the next merge may fall back to those entries.
+// loadCAs sets f.caFiles and updates their bundles. It includes the CAs of the active
+// entries, because the next merge may keep those entries.
 func (r *Registry) loadCAs(f *file, cas caReader) {
 	paths := map[string]bool{}
 	for _, entries := range []map[string]*fileEntry{f.contents.clients, f.validClients} {

@@ -232,12 +232,13 @@ func TestCertificatesAfterEdit(t *testing.T) {
 		wantInFlightFailure bool
 	}{
 		"rule added":                  {"a.yaml", validFile + "      - " + newRule + "\n", "a", "a", true},
+		"typo in a new entry":         {"a.yaml", validFile + "  - id: b\n\tx\n", "a", "401", false},
 		"rule removed":                {"a.yaml", head, "401", "401", true},
-		"typo":                        {"a.yaml", validFile + typo, "a", "401", false},
-		"certificates misspelled":     {"a.yaml", strings.Replace(validFile, "certificates", "certificate", 1), "a", "401", false},
-		"typo in the ID":              {"a.yaml", strings.Replace(validFile, "id: a", `id: "a:"`, 1), "a", "401", false},
-		"rule added, typo":            {"a.yaml", validFile + "      - " + newRule + "\n" + typo, "a", "503", false},
-		"rule added, invalid YAML":    {"a.yaml", validFile + "      - " + newRule + "\n\tx\n", "a", "503", false},
+		"typo":                        {"a.yaml", validFile + typo, "503", "401", true},
+		"certificates misspelled":     {"a.yaml", strings.Replace(validFile, "certificates", "certificate", 1), "503", "401", true},
+		"typo in the ID":              {"a.yaml", strings.Replace(validFile, "id: a", `id: "a:"`, 1), "503", "401", true},
+		"rule added, typo":            {"a.yaml", validFile + "      - " + newRule + "\n" + typo, "503", "503", true},
+		"rule added, invalid YAML":    {"a.yaml", validFile + "      - " + newRule + "\n\tx\n", "503", "503", true},
 		"rule replaced, typo":         {"a.yaml", head + "    certificates: [" + newRule + "]\n" + typo, "401", "503", true},
 		"rule commented out, typo":    {"a.yaml", head + "    # certificates: [" + ordersRule + "]\n" + typo, "401", "401", true},
 		"rule moved, error elsewhere": {"a.yaml", strings.Replace(validFile, "id: a", "id: b", 1) + "  - {id: c, ttl: 1}\n", "401", "401", true},

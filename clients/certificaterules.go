@@ -52,11 +52,10 @@ type CertificateRule struct {
 // name.
 func (r CertificateRule) Name() string { return "certificate " + r.SAN.Value }
 
-func (p *parser) certificates(m *strictyaml.Map, entry *fileEntry) (rules []CertificateRule) {
+func (p *parser) certificates(m *strictyaml.Map) (rules []CertificateRule) {
 	for _, item := range ruleItems(m, "certificates") {
 		rules = append(rules, CertificateRule{CACert: p.caCert(item), SAN: p.san(item)})
 	}
-	entry.certificateTexts = itemTexts(m, "certificates")
 	if len(rules) > 0 && p.hasServiceConfig() && !p.cfg.MutualTLS {
 		p.warn(m.At("certificates"), "has no effect without a mutual TLS listener", "set listen.mtls in the configuration")
 	}

@@ -53,6 +53,23 @@ func allMembers(token []strictjson.Member) iter.Seq[strictjson.Member] {
 type claimSet struct {
 	exact map[claim]bool
 	texts map[string][]string // the strings, by claim name
+	email EmailStatus
+}
+
+// satisfies reports whether the token matches a rule that requires the given claims.
+func (s claimSet) satisfies(rule []claim) bool {
+	return !slices.ContainsFunc(rule, s.lacks) && s.objection(rule) == ""
+}
+
+// objection says what a token that has all of a rule's claims still needs, if anything.
+func (s claimSet) objection(rule []claim) string {
+	switch {
+	case s.email == EmailUnverified && slices.ContainsFunc(rule, claim.isEmail):
+		return needsVerifiedEmail
+	case s.texts["ref_path"] != nil && hasBareRef(rule): // only GitLab sends that claim, under any URL
+		return "ref_type in the rule, because GitLab's ref does not tell a branch from a tag"
+	}
+	return ""
 }
 
 // lacks reports whether the token fails to satisfy a rule's claim.
@@ -64,7 +81,7 @@ func (s claimSet) lacks(required claim) bool {
 }
 
 func claimsOf(token []strictjson.Member) claimSet {
-	set := claimSet{exact: map[claim]bool{}, texts: map[string][]string{}}
+	set := claimSet{exact: map[claim]bool{}, texts: map[string][]string{}, email: EmailStatusOf(token)}
 	for m := range allMembers(token) {
 		var text string
 		var list []string

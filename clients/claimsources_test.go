@@ -70,7 +70,7 @@ func TestCopiedClaimWarning(t *testing.T) {
 	}
 }
 
-// The last valid version of the entry then has workload_claims, but no issuer.
+// The entry that is kept then has workload_claims, but no issuer.
 func TestRemovingTheLastRuleOfACopyingClient(t *testing.T) {
 	t.Parallel()
 	dir := newDir(t, files{"a.yaml": sharedWorkloadClient})

@@ -29,11 +29,11 @@
 //  1. files.go polls the files, and loads one once it has stopped changing.
 //  2. parse.go validates a file's entries. A setting with rules of its own has a file of its own,
 //     such as audiences.go, certificaterules.go and wildcards.go.
-//  3. merge.go combines all files, resolves issuers' names and conflicts, and publishes an
+//  3. resolve.go connects rules to their issuers, and rejects those that admit strangers.
+//  4. merge.go combines all files, resolves conflicts, and publishes an
 //     immutable snapshot. Requests read the snapshot without a lock.
 //
-// If an entry is rejected, rejected.go decides what remains of its last valid version, and
-// rejected_disabled.go whether the rejected text disables it.
+// If a file has errors, rejected.go decides which of its entries stay active.
 //
 // # Advice and tools
 //

@@ -2,7 +2,6 @@ package clients_test
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -167,116 +166,6 @@ func TestSecretWithoutExpiryDoesNotReadClock(t *testing.T) {
 	})
 	if _, err := f.Authenticate("a", "two"); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestFallbackNeverPostponesExpiry(t *testing.T) {
-	t.Parallel()
-	const (
-		never   = "[ONE]"
-		march   = "[{hash: ONE, expires: 2027-03-31}]"
-		january = "[{hash: ONE, expires: 2027-01-31}]"
-		may     = "[{hash: ONE, expires: 2027-05-31}]"
-		typo    = "\n    ttl: 1"
-		notYAML = "\n\tx"
-	)
-	var eightMore string
-	for n := range clients.MaxSecrets {
-		eightMore += clients.Hash(fmt.Sprint(n)) + ", "
-	}
-	for name, c := range map[string]struct{ valid, rejected, want string }{
-		"unchanged":                 {march, withSecrets(march + typo), "2027-03-31"},
-		"earlier":                   {march, withSecrets(january + typo), "2027-01-31"},
-		"later":                     {march, withSecrets(may + typo), "2027-03-31"},
-		"removed":                   {march, withSecrets(never + typo), "2027-03-31"},
-		"added":                     {never, withSecrets(march + typo), "2027-03-31"},
-		"invalid":                   {march, withSecrets("[{hash: ONE, expires: 2027-01-32}]"), "2027-03-31"},
-		"empty":                     {march, withSecrets("[{hash: ONE, expires: }]"), "2027-03-31"},
-		"added, but invalid":        {never, withSecrets("[{hash: ONE, expires: soon}]"), "never"},
-		"on another secret":         {never, withSecrets("[ONE, {hash: TWO, expires: 2027-01-31}]" + typo), "never"},
-		"earlier, in invalid YAML":  {march, withSecrets(january + notYAML), "2027-03-31"},
-		"later, in invalid YAML":    {march, withSecrets(may + notYAML), "2027-03-31"},
-		"added in invalid YAML":     {never, withSecrets(january + notYAML), "never"},
-		"error outside the entry":   {march, withSecrets(january + "\nversion: 2"), "2027-01-31"},
-		"unknown issuer":            {march, withSecrets(january + "\n    assertions: [{issuer: x, subject: y}]"), "2027-01-31"},
-		"unknown key in the item":   {march, withSecrets("[{hash: ONE, expires: 2027-01-31, note: x}]"), "2027-01-31"},
-		"on a copy of the item":     {never, withSecrets("[ONE, {hash: ONE, expires: 2027-01-31}, {hash: ONE, expires: 2027-05-31}]"), "2027-01-31"},
-		"on a copy of the entry":    {never, withSecrets(never + "\n  - id: a\n    secrets: " + january), "2027-01-31"},
-		"among too many secrets":    {never, withSecrets("[" + eightMore + january[1:]), "2027-01-31"},
-		"in an entry without an ID": {never, strings.Replace(withSecrets(january), "id:", "di:", 1), "2027-01-31"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			now := march31.AddDate(1, 0, 0)
-			f := newFixture(t, testutil.TempFile(t, "clients.yaml", withSecrets(c.valid)), withClock(&now))
-			testutil.WriteFile(t, f.path, c.rejected)
-			if f.Reload() == nil {
-				t.Fatal("file was accepted")
-			}
-			client, _ := f.Lookup("a")
-			got, wantErr := "never", error(nil)
-			if expires := client.Secrets()[0].Expires; !expires.IsZero() {
-				got, wantErr = clients.FormatExpiry(expires), clients.ErrSecretExpired
-			}
-			if got != c.want {
-				t.Errorf("got expiry %s, want %s", got, c.want)
-			}
-			// The hash is in rejected text, which must not turn the rejection into a retry.
-			if _, err := f.Authenticate("a", "one"); !errors.Is(err, wantErr) {
-				t.Errorf("got %v, want %v", err, wantErr)
-			}
-
-			testutil.WriteFile(t, f.path, withSecrets(never))
-			if err := f.Reload(); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := f.Authenticate("a", "one"); err != nil {
-				t.Errorf("after a valid entry removed the expiry: %v", err)
-			}
-		})
-	}
-}
-
-func TestExpiryOutlastsLaterRejectedEdits(t *testing.T) {
-	t.Parallel()
-	const (
-		expired = "[{hash: ONE, expires: 2020-01-01}, TWO]"
-		never   = "[ONE, TWO]"
-		typo    = "\n    ttl: 1"
-		notYAML = "\n    ttl: [1"
-	)
-	for name, edits := range map[string][]string{
-		"invalid YAML":         {expired + notYAML},
-		"expiry removed":       {never + typo},
-		"expiry postponed":     {"[{hash: ONE, expires: 9000-01-01}, TWO]" + typo},
-		"expiry mistyped":      {"[{hash: ONE, expires: 2020-01-0}, TWO]"},
-		"removed and restored": {"[TWO]" + typo, never + notYAML},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f := newFixture(t, testutil.TempFile(t, "clients.yaml", withSecrets(never)))
-			for _, list := range slices.Concat([]string{expired + typo}, edits) {
-				testutil.WriteFile(t, f.path, withSecrets(list))
-				if f.Reload() == nil {
-					t.Fatalf("%q was accepted", list)
-				}
-			}
-			if _, err := f.Authenticate("a", "one"); !errors.Is(err, clients.ErrSecretExpired) {
-				t.Errorf("got %v, want ErrSecretExpired", err)
-			}
-			if c, err := f.Authenticate("a", "two"); err != nil || c.Rejected {
-				t.Errorf("the other secret: got %+v, %v", c, err)
-			}
-
-			// A valid entry clears the expiry, also for the next fallback.
-			for _, list := range []string{never, never + notYAML} {
-				testutil.WriteFile(t, f.path, withSecrets(list))
-				_ = f.Reload()
-				if c, err := f.Authenticate("a", "one"); err != nil || c.Rejected {
-					t.Errorf("after %q: got %+v, %v", list, c, err)
-				}
-			}
-		})
 	}
 }
 

@@ -124,7 +124,7 @@ func TestReloadConfigMap(t *testing.T) {
 	})
 }
 
-func TestInvalidFileKeepsLastValidClients(t *testing.T) {
+func TestInvalidFileKeepsUnchangedClients(t *testing.T) {
 	t.Parallel()
 	const withNewClient = validFileA + "  - id: new\n"
 	replaceWith := func(text string) func(*testing.T, string) {
@@ -135,9 +135,8 @@ func TestInvalidFileKeepsLastValidClients(t *testing.T) {
 		wantErr string // a substring of the error
 	}{
 		"invalid ID":   {replaceWith(invalidFile), "is not a valid client ID"},
-		"invalid YAML": {replaceWith("clients: ["), "invalid YAML"},
+		"invalid YAML": {replaceWith(validFileA + "  - id: b\n    scopes: ["), "invalid YAML"},
 		"empty":        {replaceWith(""), "the file is empty"},
-		"truncated":    {replaceWith("clients:"), "expected a list, got no value"},
 		"removed":      {removeFile, "no such file"},
 	} {
 		for recovery, validText := range map[string]string{"the original file": validFileA, "a new valid file": withNewClient} {
@@ -210,7 +209,7 @@ func TestReloadWithKeys(t *testing.T) {
 			t.Error("client k was dropped when its key file was removed")
 		}
 
-		// The last valid entry for client k does not survive a restart.
+		// The entry that is kept for client k does not survive a restart.
 		restarted := newFixture(t, f.path)
 		expect.Equal(t, "has client k after a restart", restarted.hasClient("k")(), false)
 		expect.Equal(t, "has client a after a restart", restarted.hasClient("a")(), true)

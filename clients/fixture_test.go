@@ -18,11 +18,11 @@ import (
 )
 
 // These clients files are used by many tests. invalidFile is rejected as a whole because of
-// its unknown top-level key. It also contains an invalid client ID.
+// its unknown top-level key. It also contains an invalid client ID, and client "a" unchanged.
 const (
 	validFileA  = "clients:\n  - id: a\n"
 	validFileB  = "clients:\n  - id: b\n"
-	invalidFile = "clients:\n  - id: \"c:d\"\nversion: 2\n"
+	invalidFile = validFileA + "  - id: \"c:d\"\nversion: 2\n"
 )
 
 // A fixture is a registry with its metrics and log.
@@ -105,7 +105,7 @@ func (f *fixture) isStale() bool {
 }
 
 // waitForRejection waits until n reloads have failed and an error containing text has been
-// logged. It then checks that client "a" from the last valid file is still active.
+// logged. It then checks that client "a" is still active.
 func (f *fixture) waitForRejection(n float64, text string) {
 	f.t.Helper()
 	f.waitFor("the failed reload is counted", f.hasReloadCount("error", n))
@@ -117,7 +117,7 @@ func (f *fixture) waitForRejection(n float64, text string) {
 		f.t.Error("signet_clients_stale is not 1")
 	}
 	if !f.hasClient("a")() {
-		f.t.Error(`client "a" from the last valid file is not active`)
+		f.t.Error(`client "a" is not active`)
 	}
 	if f.hasClient("c:d")() {
 		f.t.Error("the client from the invalid file is active")

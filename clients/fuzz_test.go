@@ -84,24 +84,29 @@ func checkRules(t *testing.T, c *clients.Client) {
 	}
 }
 
-// FuzzFallback loads a second version of a file whose client is disabled. Only a valid entry may
-// enable the client.
-func FuzzFallback(f *testing.F) {
-	disabled := strings.Replace(baseFile, "id: reader\n", "id: reader\n    enabled: false\n", 1)
-	for _, text := range []string{baseFile, baseFile + "\tx", disabled + " - id: reader\n", strings.Replace(disabled, "false", "'true'", 1)} {
+// FuzzSecondVersion loads a second version of a file. A client that is active although its entry is
+// not valid must be just as it was, and its secret must still be in the file.
+func FuzzSecondVersion(f *testing.F) {
+	for _, text := range []string{baseFile, baseFile + "\tx", baseFile + " - id: reader\n", "- &a {id: *a}\nissuers: [", "clients:\n-\n"} {
 		f.Add(text)
 	}
 
 	f.Fuzz(func(t *testing.T, text string) {
 		dir := newDir(t, files{"z.yaml": otherFile})
-		running := startReplica(t, dir, disabled)
+		running := startReplica(t, dir, baseFile)
+		before, _ := running.Lookup("reader")
 		running.saveAndCheckRejected(text)
-
-		if slices.Contains(enabledIDs(running), "reader") && !slices.Contains(enabledIDs(startReplica(t, dir, text)), "reader") {
-			t.Error("a rejected entry enabled the client")
+		if strings.TrimSpace(text) == "" || !running.hasActive("reader") || startReplica(t, dir, text).hasActive("reader") {
+			return
 		}
+
+		after, _ := running.Lookup("reader")
+		expect.Equal(t, "client is unchanged", after == before, true)
+		expect.Equal(t, "file has the secret", strings.Contains(strings.ReplaceAll(text, "\x00", ""), clients.Hash("secret0")), true)
 	})
 }
+
+func (r replica) hasActive(id string) bool { return slices.Contains(r.IDs(), id) }
 
 var secretPattern = regexp.MustCompile(`sgc_[A-Za-z0-9_-]+`)
 

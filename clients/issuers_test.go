@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"signet/testutil"
 	"signet/testutil/pemtest"
 )
 
@@ -32,26 +31,6 @@ func TestRejectedIssuerDisablesOnlyItsRules(t *testing.T) {
 	} {
 		if c, _ := newFixture(t, newDir(t, contents)).Lookup("job"); c.Rejected || c.Assertions()[0].Issuer.URL != "" {
 			t.Errorf("%s: got rejected = %t and rules %v, want an active client that trusts no issuer", name, c.Rejected, c.Assertions())
-		}
-	}
-}
-
-// The last valid issuer keeps its place, even without keys. Otherwise its clients would trust
-// another file's issuer with the same name.
-func TestRejectedEditKeepsTheIssuer(t *testing.T) {
-	t.Parallel()
-	for name, edited := range map[string]string{
-		"rejected entry with another URL": "issuers: [{name: ci, issuer: 'https://c', typo: x}]",
-		"rejected file without the URL":   "issuers: [{",
-		"invalid name":                    "issuers: [{name: c i, issuer: 'https://a'}]",
-	} {
-		f := newFixture(t, newDir(t, files{
-			"a.yaml": jobClient + "issuers: [{name: ci, issuer: 'https://a'}]", "b.yaml": "issuers: [{name: ci, issuer: 'https://b'}]",
-		}))
-		testutil.WriteIn(t, f.path, "a.yaml", jobClient+edited)
-		violations(t, f.Reload())
-		if c, _ := f.Lookup("job"); len(c.Assertions()) != 1 || c.Assertions()[0].Issuer.URL != "https://a" {
-			t.Errorf("%s: got rules %v, want one for https://a", name, c.Assertions())
 		}
 	}
 }

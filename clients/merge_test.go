@@ -53,10 +53,10 @@ func TestDirectoryMerge(t *testing.T) {
 			{name: "a file is removed", write: files{"b.YAML": removed}, wantClients: "a"},
 			{name: "unrelated files are ignored", write: files{".d.yaml": invalidFile, "d.yaml~": invalidFile, "README.md": "x"}, wantClients: "a"},
 		},
-		"an invalid file keeps its previous clients": {
+		"an invalid file keeps its unchanged clients": {
 			{name: "one file is invalid", write: files{"a.yaml": invalidFile}, wantClients: "a b", wantRejected: "a.yaml"},
 			{name: "another file changes", write: files{"b.YAML": "clients: [{id: e}]"}, wantClients: "a e", wantRejected: "a.yaml"},
-			{name: "both files are invalid", write: files{"b.YAML": "clients"}, wantClients: "a e", wantRejected: "a.yaml b.YAML"},
+			{name: "both files are invalid", write: files{"b.YAML": "x: 1\nclients: [{id: e}]"}, wantClients: "a e", wantRejected: "a.yaml b.YAML"},
 			{name: "the first file is fixed", write: files{"a.yaml": "clients: [{id: f}]"}, wantClients: "e f", wantRejected: "b.YAML"},
 			{name: "the second file is removed", write: files{"b.YAML": removed}, wantClients: "f"},
 		},
@@ -70,9 +70,9 @@ func TestDirectoryMerge(t *testing.T) {
 				wantClients: "b",
 			},
 			{
-				name:        "client b references an unknown issuer and keeps its last valid entry",
+				name:        "client b references an unknown issuer and stops",
 				write:       files{"b.YAML": "clients: [{id: b, assertions: [{issuer: cd, subject: s}]}, {id: c}]"},
-				wantClients: "b c", wantRejected: "b.YAML",
+				wantClients: "c", wantRejected: "b.YAML",
 			},
 			{
 				name:        "new client d references an unknown issuer and is rejected",
@@ -112,19 +112,13 @@ func TestDirectoryMerge(t *testing.T) {
 		},
 		"invalid entry": {
 			{name: "a new entry is invalid", write: files{"a.yaml": "clients: [{id: a}, {id: c, grant: x}]"}, wantClients: "a b", wantRejected: "a.yaml"},
-			{name: "an active entry becomes invalid", write: files{"a.yaml": "clients: [{id: a, grant: x}, {id: c}]"}, wantClients: "a b c", wantRejected: "a.yaml"},
-			{name: "the other entry is removed", write: files{"a.yaml": "clients: [{id: a, grant: x}]"}, wantClients: "a b", wantRejected: "a.yaml"},
+			{name: "an active entry becomes invalid", write: files{"a.yaml": "clients: [{id: a, grant: x}, {id: c}]"}, wantClients: "b c", wantRejected: "a.yaml"},
+			{name: "the other entry is removed", write: files{"a.yaml": "clients: [{id: a, grant: x}]"}, wantClients: "b", wantRejected: "a.yaml"},
 			{name: "the entry is fixed", write: files{"a.yaml": "clients: [{id: a}]"}, wantClients: "a b"},
 		},
 		"two clients have the same secret": {
 			{name: "only client a has the secret", write: files{"a.yaml": withSecret("a")}, wantClients: "a b"},
 			{name: "the new client z reuses the secret and is rejected", write: files{"b.YAML": withSecret("z")}, wantClients: "a", wantRejected: "b.YAML"},
-		},
-		"an invalid entry moves to another file": {
-			{name: "the entry becomes invalid", write: files{"b.YAML": "clients: [{id: b, grant: x}]"}, wantClients: "a b", wantRejected: "b.YAML"},
-			{name: "the entry moves to a file where it was never valid", write: files{"b.YAML": removed, "c.yaml": "clients: [{id: b, grant: x}]"}, wantClients: "a", wantRejected: "c.yaml"},
-			{name: "the entry is removed", write: files{"c.yaml": "clients: []"}, wantClients: "a"},
-			{name: "the entry is restored and treated as a new client", write: files{"c.yaml": "clients: [{id: b, grant: x}]"}, wantClients: "a", wantRejected: "c.yaml"},
 		},
 		"all files disappear, as with an unmounted volume": {
 			{name: "the clients stay active", write: files{"a.yaml": removed, "b.YAML": removed}, wantClients: "a b", wantRejected: "a.yaml b.YAML"},
@@ -189,7 +183,7 @@ func TestOpenDirectory(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, newDir(t, files{
 		"a.yaml": validFileA,
-		"b.yaml": invalidFile,
+		"b.yaml": "clients: [{id: 'c:d'}]",
 		"c.yaml": validFileA, // an identical entry is not a conflict
 		"d.yaml": "clients: [{id: d}]",
 		"e.yaml": "clients: [{id: d, introspect: true}, {id: e}]",
@@ -224,8 +218,8 @@ func TestOpenDirectoryErrors(t *testing.T) {
 		}
 	}
 	_, err := clients.Open(clients.Config{Path: newDir(t, files{"a.yaml": invalidFile})})
-	if err == nil || !strings.Contains(err.Error(), "a.yaml:2: ") {
-		t.Errorf("got %v, want an error about line 2 of a.yaml", err)
+	if err == nil || !strings.Contains(err.Error(), "a.yaml:3: ") {
+		t.Errorf("got %v, want an error about line 3 of a.yaml", err)
 	}
 }
 

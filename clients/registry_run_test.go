@@ -160,8 +160,8 @@ func TestReload(t *testing.T) {
 
 	replaceFile(t, f.path, invalidFile)
 	err := f.Reload()
-	if all := violations(t, err); len(all) != 2 || !strings.Contains(err.Error(), "clients.yaml:2: ") {
-		t.Errorf("invalid file: got %v, want two violations, one on line 2", err)
+	if all := violations(t, err); len(all) != 2 || !strings.Contains(err.Error(), "clients.yaml:3: ") {
+		t.Errorf("invalid file: got %v, want two violations, one on line 3", err)
 	}
 	f.waitForRejection(1, "is not a valid client ID")
 
@@ -212,8 +212,8 @@ func TestAuthenticateDuringReload(t *testing.T) {
 	versions := []string{
 		renderFile(t, clientsfile.Entry{ID: "x", Secrets: []string{hash}, Audiences: []string{"one"}, Scopes: []string{"one"}}),
 		renderFile(t, clientsfile.Entry{ID: "x", Secrets: []string{hash}, Audiences: []string{"two"}, Scopes: []string{"two"}}),
-		"clients: [{id: x, secrets: [" + hash,
 	}
+	versions = append(versions, versions[1]+"  - id: y\n\tx\n")
 	path := filepath.Join(t.TempDir(), "clients.yaml")
 	testutil.WriteFile(t, path, versions[0])
 	f := newRunningFixture(t, path)
@@ -291,8 +291,7 @@ func TestOnLoad(t *testing.T) {
 	}
 
 	for i, text := range texts {
-		// There is always one client, because the previous client stays active when the
-		// file is invalid.
+		// There is always one client, because the invalid file leaves its entry unchanged.
 		got := results[i]
 		if got.Digest != sha256.Sum256([]byte(text)) || got.Clients != 1 {
 			t.Errorf("%q: got %+v, want one client and the digest of the text", text, got)
@@ -327,8 +326,7 @@ func TestFingerprint(t *testing.T) {
 
 // Client "a" has an unknown setting, as it might after a rollback to an older release.
 // Authenticating with its secret must return a placeholder client that has no permissions,
-// and the log must name the client. Once a valid entry has been loaded, the client keeps
-// its permissions even if the unknown setting reappears.
+// and the log must name the client.
 func TestRejectedClient(t *testing.T) {
 	t.Parallel()
 	secret, hash := clients.NewSecret()
@@ -352,7 +350,7 @@ func TestRejectedClient(t *testing.T) {
 		}
 	}
 	checkRejected(true)
-	if log := f.log.String(); !strings.Contains(log, "missing=[a]") || strings.Contains(log, "keeping the last valid entries") {
+	if log := f.log.String(); !strings.Contains(log, "missing=[a]") {
 		t.Errorf("log does not report client a as missing: %s", log)
 	}
 
@@ -365,8 +363,5 @@ func TestRejectedClient(t *testing.T) {
 	if err := f.Reload(); err == nil {
 		t.Fatal("invalid entry was accepted")
 	}
-	checkRejected(false)
-	if !strings.Contains(f.log.String(), "keeping the last valid entries") {
-		t.Errorf("log does not report that client a was kept: %s", f.log)
-	}
+	checkRejected(true)
 }

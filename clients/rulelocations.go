@@ -53,8 +53,8 @@ func (l RuleLocation) Precedes(other RuleLocation) bool { return l.index < other
 // FindAssertion returns the [RuleLocation.Rule] of the first `assertions` rule for the named issuer
 // that token matches. There must be one.
 func (c *Client) FindAssertion(issuer string, token []strictjson.Member) string {
-	lacks := claimsOf(token).lacks
-	matches := func(rule tokenRule) bool { return rule.name == issuer && !slices.ContainsFunc(rule.claims, lacks) }
+	tokenClaims := claimsOf(token)
+	matches := func(rule tokenRule) bool { return rule.name == issuer && tokenClaims.satisfies(rule.claims) }
 	return fmt.Sprintf("assertions[%d]", slices.IndexFunc(c.assertions, matches))
 }
 

@@ -47,6 +47,8 @@ func (c *Client) CopyClaims(token []strictjson.Member) (copied map[string]json.R
 		switch {
 		case !found:
 			return nil, fmt.Errorf("claim %q is missing", source.path())
+		case source.isEmail() && EmailStatusOf(token) == EmailUnverified:
+			return nil, fmt.Errorf("claim %q is not verified", source.path())
 		case !m.Decode(&text):
 			return nil, fmt.Errorf("claim %q is not a string", source.path())
 		case text == "":

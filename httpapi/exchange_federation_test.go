@@ -266,7 +266,7 @@ func TestFederationScenarios(t *testing.T) {
 			if err := s.clients.Reload(); err == nil {
 				s.t.Error("Reload succeeded although clients refer to a removed issuer")
 			}
-			s.wantError(s.refresh("portal", session), 400, "invalid_grant")
+			s.wantError(s.refresh("portal", session), 503, "temporarily_unavailable")
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("mallory", 0, nil), false), 400, "invalid_request", "may not exchange tokens from issuer")
 		},
 		"revoked administrator": func(s *federationServer) {
@@ -291,7 +291,7 @@ func TestFederationScenarios(t *testing.T) {
 			s.wantErrorText(s.exchange("portal", s.okta.idToken("0oa9", 0, map[string]any{"cid": "0oa9"}), false), 400, "invalid_request", "a service token")
 		},
 		"subject equals a client ID": func(s *federationServer) {
-			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, map[string]any{"email": "orders"}), false), 400, "invalid_request", "must not be a client ID")
+			s.wantErrorText(s.exchange("mail", s.partner.idToken("1", 0, map[string]any{"email": "orders", "email_verified": true}), false), 400, "invalid_request", "must not be a client ID")
 		},
 		"unverified email": func(s *federationServer) {
 			claims := map[string]any{"email": "ceo@example.com", "email_verified": false}

@@ -80,6 +80,9 @@ func (m Matcher) removals(r rule) (all []removal) {
 	}
 
 	for n, condition := range r.Conditions() {
+		if r.Implies(condition) { // no test could notice its removal
+			continue
+		}
 		one := removal{relaxed: r.WithoutCondition(n), condition: condition, setting: "claims", name: strings.Join(condition.Path, " > ")}
 		if n == len(r.Claims) {
 			one.setting, one.name = "scope_claim", "scope_claim"

@@ -43,7 +43,6 @@ func TestColonInListInsideBraces(t *testing.T) {
 		t.Fatalf("got %d items, want 2: %+v", len(items), items)
 	}
 	expect.Equal(t, "line of the second item", items[1].At.Line, 2)
-	expect.Equal(t, "source of the second item", strings.TrimSpace(root.ItemSources("list")[1]), "c:*")
 }
 
 // A list of strings inside braces must be rejected, or mean what it means in block style.

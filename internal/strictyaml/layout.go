@@ -228,3 +228,27 @@ func (l *Layout) List(m *Map, key string) (List, bool) {
 func (l *Layout) CommentsIn(span Span) []Span {
 	return slices.DeleteFunc(slices.Clone(l.Comments), func(c Span) bool { return c.Start < span.Start || c.Start >= span.End })
 }
+
+func (d *Document) lastToken(n ast.Node) *token.Token {
+	switch n := n.(type) {
+	case nil:
+		return nil
+	case *ast.MappingNode:
+		if n.IsFlowStyle || len(n.Values) == 0 {
+			return n.End
+		}
+		return d.lastToken(d.asWritten(&n.Values[len(n.Values)-1].Value))
+	case *ast.SequenceNode:
+		if n.IsFlowStyle || len(n.Values) == 0 {
+			return n.End
+		}
+		return d.lastToken(d.asWritten(&n.Values[len(n.Values)-1]))
+	case *ast.LiteralNode:
+		return d.lastToken(n.Value)
+	case *ast.AliasNode:
+		return d.lastToken(n.Value)
+	case *ast.TagNode:
+		return d.lastToken(n.Value)
+	}
+	return n.GetToken()
+}

@@ -43,7 +43,7 @@ func newTree(t *testing.T) tree {
 		shopFile: `clients:
   - {id: orders, secrets: ["` + clients.Hash("a") + `"], grants: [client_credentials], audiences: &apis ["https://pay", mail], scopes: [read, write], dpop: true}
   - {id: login, keys: {file: key.pem}, grants: [issue, refresh_token], subjects: ["user:*"], audiences: *apis, ttl: 5m}
-  - {id: deploy, assertions: [{issuer: ci, claims: {project_id: "1", ref: main}}, {issuer: cluster, subject: job}], jwts: [bot, app]}
+  - {id: deploy, assertions: [{issuer: ci, claims: {project_id: "1", ref_path: main}}, {issuer: cluster, subject: job}], jwts: [bot, app]}
   - id: portal
     certificates: [{ca_cert: ca.pem, dns: portal}]
     grants: [token_exchange, refresh_token]
@@ -112,7 +112,7 @@ func TestAccess(t *testing.T) {
 			"any user matching user:*, users with a session", "users with a token from https://idp,",
 		},
 		"--audience https://pay/":        {"orders sha256:ype itself https://pay read write -\n"},
-		"--audience store":               {`deploy workload of ci (project_id="1", ref="main"), workload of cluster (sub="job") itself as bot store - -`},
+		"--audience store":               {`deploy workload of ci (project_id="1", ref_path="main"), workload of cluster (sub="job") itself as bot store - -`},
 		"--client orders":                {"default_audience https://pay\ndefault_scope read write\n", "file shop.yaml:2\n", "secrets sha256:ype\n", "ttl 5m\n", "ring signet-es256 (ES256)\n", "binding DPoP\n"},
 		"--client login":                 {"absolute 720h\nidle 168h\ngrace 30s\n", "keys.audience the token endpoint"},
 		"--client portal":                {"typ at+jwt\nabsolute 12h for federated users\nidle", "keys from discovery (not read), CA ", "(unusable without listen.mtls); CA "},
@@ -205,7 +205,7 @@ func TestAccessWithUnusualFiles(t *testing.T) {
 		"secret as an ID":        {invalid.edit(t, shopFile, "orders", secret), "-o json", `"rejected": true`, clitest.ExitFound},
 		"control characters":     {base.with("clients/\x1b[2J.yaml", "clients: [{id: x, a: b}]"), "--client x", "?[2J.yaml", clitest.ExitFound},
 		"unset issuer":           {base.edit(t, "signet.yaml", "https://tokens.example.com", "{env: T_UNSET}"), "--client deploy", "T_UNSET is not set", clitest.ExitOK},
-		"rule without an owner":  {base.edit(t, shopFile, `project_id: "1", `, ""), "", "any GitLab.com customer", clitest.ExitOK},
+		"rule without an owner":  {base.edit(t, shopFile, `project_id: "1", `, ""), "", "another GitLab.com customer", clitest.ExitFound},
 		"host-only CA":           {base.edit(t, shopFile, "ca.pem", "/no/such.pem"), "--client portal", "ca_cert /no/such.pem (not read)", clitest.ExitOK},
 		"host-only keys":         {base.edit(t, shopFile, "key.pem", "/no/such.pem"), "", "login keys (not read) any user", clitest.ExitOK},
 		"host-only issuer keys":  {base.edit(t, issuersFile, "ci.pem", "/no/such.pem"), "--client deploy", "keys in /no/such.pem (not read)", clitest.ExitOK},

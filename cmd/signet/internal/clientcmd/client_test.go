@@ -100,7 +100,7 @@ func TestNewClientErrorsIncludeRemedy(t *testing.T) {
 		code  int
 		want  string
 	}{
-		{"--id demo", clitest.ExitFailed, "client demo already exists in " + file + "; choose another --id"},
+		{"--id demo", clitest.ExitFailed, "client demo already exists at " + file},
 		{"--id a --assertion ci", clitest.ExitUsage, "got a string; use a mapping such as '{issuer: ci, subject: deploy}'"},
 		{"--id a --users okta", clitest.ExitUsage, "got a string; use a mapping such as '{issuer: okta, audience: 0oa1}'"},
 		{"--id a --certificate=", clitest.ExitUsage, "certificates: is empty; use a mapping such as '{ca_cert: "},

@@ -125,26 +125,27 @@ func TestDropOldSecretInUse(t *testing.T) {
 }
 
 // `client new` warns about errors in the new client only, not about those in other clients.
-func TestClientNewWarns(t *testing.T) {
+func TestClientNewChecksEntry(t *testing.T) {
 	t.Parallel()
 	f := newClientsFixture(t, map[string]string{"shop.yaml": "clients: [{id: orders}]\n", "broken.yaml": "clients: ["})
 	for _, c := range []struct{ id, flags, file, want string }{
-		{"slow", "--ttl 9h", f.file("bank.yaml"), "bank.yaml:6: clients[slow].ttl: 9h is longer than the max_ttl (1h)"},
+		{"slow", "--ttl 9h", f.file("bank.yaml"), "clients[slow].ttl: 9h is longer than the max_ttl (1h)"},
 		{"batch", "--ring x", f.file("bank.yaml"), `clients[batch].ring: unknown ring "x"`},
 		{"portal", `--grant token_exchange --users {"issuer":"okta"}`, f.file("bank.yaml"), `unknown issuer "okta"`},
-		{"orders", "", f.file("bank.yaml"), `"orders" is already used by a client in shop.yaml`},
+		{"orders", "", f.file("bank.yaml"), "client orders already exists"},
 		{"good", "", f.file("bank.yaml"), ""},
 		{"job", `--assertion {"issuer":"ci","subject":"a"}`, f.file("bank.yaml"), `unknown issuer "ci"`},
 	} {
 		args := []string{"client", "new", "--file", c.file, "--id", c.id, "--grant", "client_credentials", "--audience", "https://a"}
-		_, stderr := signet.Run(t, clitest.ExitOK, append(args, strings.Fields(c.flags)...)...)
-		if !strings.Contains(stderr, c.want) || strings.Contains(stderr, "warning: ") != (c.want != "") {
-			t.Errorf("%s: got %q, want %q", c.id, stderr, c.want)
+		code := clitest.ExitFailed
+		if c.want == "" {
+			code = clitest.ExitOK
 		}
-		clitest.WantContains(t, string(testutil.ReadFile(t, c.file)), "id: "+c.id)
+		_, stderr := signet.Run(t, code, append(args, strings.Fields(c.flags)...)...)
+		clitest.WantContains(t, stderr, c.want)
 	}
-	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
-	clitest.WantContains(t, stderr, "replicas will not find the client")
+	_, stderr := signet.Run(t, clitest.ExitFailed, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
+	clitest.WantContains(t, stderr, "replicas would not read this file")
 	_, stderr = signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("bank.yaml"), "--id", "app", "--dpop-url", "https://a/token")
 	clitest.WantContains(t, stderr, "--dpop-url has no effect without --dpop")
 	_, stderr = signet.Run(t, clitest.ExitOK, "client", "new", "--file", filepath.Join(f.dir, "other.yaml"), "--id", "elsewhere")

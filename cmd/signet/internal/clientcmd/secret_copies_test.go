@@ -23,16 +23,14 @@ func TestDeletingSecretNamesItsCopies(t *testing.T) {
 		others []string // the secrets of copy0, copy1 and so on
 		want   []string
 	}{
-		"replace":           {"--replace", []string{old}, []string{"copy0"}},
-		"drop":              {"--drop-old", []string{old}, []string{"copy0"}},
-		"dry run":           {"--drop-old --dry-run", []string{old}, []string{"copy0"}},
-		"two copies":        {"--replace", []string{old, old}, []string{"copy0", "copy1"}},
-		"expired copy":      {"--replace", []string{expired(old)}, nil},
-		"kept secret":       {"--drop-old", []string{newest}, nil},
-		"expired original":  {"--expire-old 1d", []string{lapsed}, []string{"copy0"}},
-		"expiring original": {"--expire-old 1d", []string{old}, nil},
-		"no deletion":       {"", []string{old}, nil},
-		"invalid":           {"--replace", []string{"typo"}, nil},
+		"replace":          {"--replace", []string{old}, []string{"copy0"}},
+		"drop":             {"--drop-old", []string{old}, []string{"copy0"}},
+		"dry run":          {"--drop-old --dry-run", []string{old}, []string{"copy0"}},
+		"two copies":       {"--replace", []string{old, old}, []string{"copy0", "copy1"}},
+		"expired copy":     {"--replace", []string{expired(old)}, nil},
+		"kept secret":      {"--drop-old", []string{newest}, nil},
+		"expired original": {"--expire-old 1d", []string{lapsed}, []string{"copy0"}},
+		"invalid":          {"--replace", []string{"typo"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -67,7 +67,7 @@ func (v loadedView) reportProblems(cmd *cobra.Command) error {
 	printLines(cmd, "warning: ", v.Warnings)
 	printLines(cmd, "rejected: ", v.Errors)
 	if len(v.Errors) > 0 {
-		return fmt.Errorf("%w: running replicas keep the last valid version of what is rejected, so they may allow more than is shown; fix the errors above", cli.ErrFound)
+		return fmt.Errorf("%w: running replicas keep a rejected entry while its text is unchanged, so they may allow more than is shown; fix the errors above", cli.ErrFound)
 	}
 	return nil
 }

@@ -1,0 +1,153 @@
+package clients
+
+// This file finds each entry's text in a file that need not be valid YAML, so that a replica can
+// tell which entries an edit has touched. It reads no setting. A line of doubtful origin counts
+// toward the entry before it, because it may have been meant to restrict that entry.
+
+import (
+	"crypto/sha256"
+	"math"
+	"regexp"
+	"strings"
+
+	"signet/internal/strictyaml"
+)
+
+// An entryKey identifies a client, as in {"id", "orders"}, or an issuer, as in {"name", "ci"}.
+type entryKey struct{ setting, value string }
+
+// entrySums holds a hash of each entry's text.
+type entrySums map[entryKey][sha256.Size]byte
+
+// An item is the text of a list item, or of a whole list that starts on the line of its heading.
+// Blank lines, and lines with only a comment, are left out.
+type item struct {
+	text strings.Builder
+	keys []entryKey
+
+	first    bool // under its heading
+	flow     bool // the settings are in braces, so their indentation means nothing
+	column   int  // where the item's own settings start
+	nestedAt int  // the least indentation of a nested value's lines
+}
+
+func newItem(first, flow bool) *item {
+	return &item{first: first, flow: flow, column: math.MaxInt, nestedAt: math.MaxInt}
+}
+
+var (
+	entryKeyPattern = regexp.MustCompile(`(?:^|[{,])\s*["']?(id|name)["']?\s*:\s*(?:&\S+\s+)?["']?([\w.~@/-]+)`)
+	// openerPattern matches a line whose value follows on the next lines.
+	openerPattern = regexp.MustCompile(`:(\s+[&!|>]\S*)*$`)
+	// flowListPattern matches a heading whose list follows on the same line.
+	flowListPattern = regexp.MustCompile(`^["']?(clients|issuers)["']?\s*:\s*[^\s&]`)
+	flowMapPattern  = regexp.MustCompile(`^(&\S+\s+)?\{`)
+	anchorPattern   = regexp.MustCompile(`[\s\[{,:]&([^\s\[\]{},]+)`)
+	aliasPattern    = regexp.MustCompile(`\*([^\s\[\]{},]+)`)
+)
+
+// sumEntries hashes each entry of a file, together with the entries whose anchors it uses and any
+// others with the same key.
+func sumEntries(text string) entrySums {
+	sums, anchors := entrySums{}, map[string][sha256.Size]byte{}
+	for _, it := range joinUnnamed(splitItems(text)) {
+		text := it.text.String()
+		sum := sha256.Sum256([]byte(text))
+		for _, alias := range aliasPattern.FindAllStringSubmatch(text, -1) {
+			sum = joinSums(sum, anchors[alias[1]])
+		}
+
+		for _, anchor := range anchorPattern.FindAllStringSubmatch(text, -1) {
+			anchors[anchor[1]] = sum
+		}
+		for _, key := range it.keys {
+			sums[key] = joinSums(sums[key], sum)
+		}
+	}
+	return sums
+}
+
+func joinSums(a, b [sha256.Size]byte) [sha256.Size]byte { return sha256.Sum256(append(a[:], b[:]...)) }
+
+// joinUnnamed appends each item that has no key to the one before it, under the same heading.
+func joinUnnamed(items []*item) (joined []*item) {
+	for _, it := range items {
+		if len(it.keys) == 0 && !it.first {
+			joined[len(joined)-1].text.WriteString(it.text.String())
+		} else {
+			joined = append(joined, it)
+		}
+	}
+	return joined
+}
+
+// splitItems starts an item at each heading, and at each dash that is not part of a nested value.
+// The entries under any other heading, such as `disabled:`, are therefore not items.
+func splitItems(text string) (items []*item) {
+	current := newItem(true, false)
+	items = append(items, current)
+
+	openerAt := math.MaxInt // the column of the previous line's key, if its value is still to come
+	for line := range strings.Lines(text) {
+		code := strings.TrimRight(withoutComments(line), " \t\r\n")
+		rest := strings.TrimLeft(code, " \t")
+		if rest == "" {
+			continue
+		}
+		indent := len(code) - len(rest)
+		if indent >= openerAt {
+			current.nestedAt = min(current.nestedAt, indent)
+		}
+		openerAt = math.MaxInt
+
+		dash := rest == "-" || strings.HasPrefix(rest, "- ")
+		heading, flowList := indent < max(current.column, 1) && isHeading(rest), flowListPattern.MatchString(code)
+		if heading || flowList || (dash && indent < current.nestedAt) {
+			current = newItem(heading || flowList, flowList)
+			items = append(items, current)
+		}
+		if heading {
+			continue
+		}
+
+		column := current.add(line, code)
+		if openerPattern.MatchString(code) {
+			openerAt = column
+		}
+	}
+	return items
+}
+
+// isHeading reports whether a line is `clients:` or `issuers:`, perhaps with a typo. A longer name,
+// such as `xclients:`, is no typo, because it may be meant to turn the entries off.
+func isHeading(line string) bool {
+	word := strings.Trim(line, `"': `)
+	for _, heading := range []string{"clients", "issuers"} {
+		if len(word) <= len(heading) && strictyaml.EditDistance(word, heading) <= 2 {
+			return true
+		}
+	}
+	return false
+}
+
+// add appends a line, whose code has no comment, and returns the column of its key. The text keeps
+// the comment, because it may be the end of a quoted value.
+func (it *item) add(line, code string) (column int) {
+	it.text.WriteString(strings.TrimRight(line, " \t\r\n") + "\n")
+
+	setting := strings.TrimLeft(code, " \t-")
+	column = len(code) - len(setting)
+	if it.column == math.MaxInt && setting != "" {
+		it.column = column
+		it.flow = it.flow || flowMapPattern.MatchString(setting)
+	}
+
+	if it.flow || column == it.column {
+		for _, match := range entryKeyPattern.FindAllStringSubmatch(setting, -1) {
+			if it.flow || strings.HasPrefix(setting, match[0]) {
+				it.keys = append(it.keys, entryKey{match[1], match[2]})
+			}
+		}
+	}
+	return column
+}

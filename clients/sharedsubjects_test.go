@@ -1,0 +1,46 @@
+package clients_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"signet/testutil"
+	"signet/testutil/expect"
+)
+
+// Each case saves a sequence of files, of which the first exist at startup.
+func TestDefaultSubjectsHaveOneProvider(t *testing.T) {
+	t.Parallel()
+	team := func(id, provider, subject string) string {
+		return "issuers: [{name: sso, issuer: 'https://" + provider + "'}]\nclients:\n" +
+			"  - {id: " + id + ", grants: [token_exchange], audiences: [api], users: [{issuer: sso" + subject + "}]}\n"
+	}
+	a, b := team("a", "one", ""), team("b", "two", "")
+
+	for name, c := range map[string]struct {
+		steps []files
+		want  string
+	}{
+		"the first file wins at startup":   {[]files{{"a.yaml": a, "b.yaml": b}}, "a"},
+		"the earlier provider stays":       {[]files{{"b.yaml": b}, {"a.yaml": a}}, "b"},
+		"a typo hands nothing over":        {[]files{{"b.yaml": b}, {"a.yaml": a}, {"b.yaml": b + "\tx"}}, ""},
+		"the repair restores the provider": {[]files{{"b.yaml": b}, {"a.yaml": a}, {"b.yaml": b + "\tx"}, {"b.yaml": b}}, "b"},
+		"the owner is removed":             {[]files{{"a.yaml": a, "b.yaml": b}, {"a.yaml": "clients: []"}}, "b"},
+		"one provider in two files":        {[]files{{"a.yaml": a, "b.yaml": team("b", "one/", "")}}, "a b"},
+		"subjects are shared on purpose":   {[]files{{"a.yaml": a, "b.yaml": team("b", "two", ", subject: 'sso:{sub}'")}}, "a b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t, newDir(t, c.steps[0]))
+			for _, step := range c.steps[1:] {
+				for file, text := range step {
+					testutil.WriteFile(t, filepath.Join(f.path, file), text)
+				}
+				_ = f.Reload() // most steps are rejected
+			}
+
+			expect.Equal(t, "active clients", strings.Join(f.IDs(), " "), c.want)
+		})
+	}
+}

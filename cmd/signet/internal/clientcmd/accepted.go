@@ -1,0 +1,40 @@
+package clientcmd
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"signet/clients"
+)
+
+// checkAccepted returns an error unless replicas would accept the client, and every other that they
+// accept now, once t.file has the edited text. Only an edit that takes access away may skip it.
+func (t *target) checkAccepted(text, edited string) error {
+	draft := t.draft(edited)
+	if _, found := draft.Lookup(t.id); !found {
+		return errors.New("replicas would not read this file: choose a name that ends in .yaml or .yml and does not start with a dot")
+	}
+	errs := draft.Errors()
+	if len(errs) == 0 {
+		return nil
+	}
+
+	var reasons []string
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(append(t.draft(text).IDs(), t.id)))) {
+		if client, _ := draft.Lookup(id); client == nil || !client.Rejected {
+			continue
+		}
+		for _, v := range rejections(errs, id) {
+			// Without the configuration, the other clients files are unknown.
+			if t.cfg != nil || !strings.HasPrefix(v.Problem, clients.UnknownIssuer) {
+				reasons = append(reasons, fmt.Sprintf("%s: %s; %s", v.Where, v.Problem, v.Remedy))
+			}
+		}
+	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	return fmt.Errorf("replicas would reject the client: %s", strings.Join(reasons, "\n"))
+}
