@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,42 +19,55 @@ import (
 	"signet/testutil/pemtest"
 )
 
-func TestKeySourceIsBelievedIfItParses(t *testing.T) {
-	t.Parallel()
-	key := newKeyPair(t, "1")
+// A badSource is a text without usable keys.
+type badSource struct {
+	text      string
+	withdraws bool // even if a server sends it
+}
+
+func badSources(t *testing.T, key keyPair) map[string]badSource {
+	t.Helper()
 	weak, err := ecdsa.GenerateKey(elliptic.P224(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	keys, keyPEM, weakPEM := jwkSet(t, key), pemtest.Public(t, key.private.Public()), pemtest.Public(t, weak.Public())
 
-	for name, test := range map[string]struct {
-		text string
-		want error
-	}{
-		"empty set":              {`{"keys": []}`, assertion.ErrUnavailable},
-		"only an encryption key": {strings.Replace(keys, `"kty"`, `"use":"enc","kty"`, 1), assertion.ErrUnavailable},
-		"only a weak PEM key":    {weakPEM, assertion.ErrUnavailable},
+	return map[string]badSource{
+		"empty set":              {`{"keys": []}`, true},
+		"only an encryption key": {strings.Replace(keys, `"kty"`, `"use":"enc","kty"`, 1), true},
+		"only a weak PEM key":    {weakPEM, true},
 
-		"empty file":                     {"", nil},
-		"error in JSON":                  {`{"error": "try again"}`, nil},
-		"null":                           {`{"keys": null}`, nil},
-		"truncated set":                  {keys[:40], nil},
-		"damaged PEM key":                {"-----BEGIN PUBLIC KEY-----\nMFkw\n-----END PUBLIC KEY-----\n", nil},
-		"weak PEM key added":             {weakPEM + keyPEM, nil},
-		"truncated after a weak PEM key": {weakPEM + keyPEM[:40], nil},
-	} {
+		"empty":                          {"", false},
+		"commented out":                  {"# " + strings.ReplaceAll(keyPEM, "\n", "\n# "), false},
+		"error in JSON":                  {`{"error": "try again"}`, false},
+		"null":                           {`{"keys": null}`, false},
+		"truncated set":                  {keys[:40], false},
+		"damaged PEM key":                {"-----BEGIN PUBLIC KEY-----\nMFkw\n-----END PUBLIC KEY-----\n", false},
+		"weak PEM key added":             {weakPEM + keyPEM, false},
+		"truncated after a weak PEM key": {weakPEM + keyPEM[:40], false},
+	}
+}
+
+func TestKeyFileHasOnlyWhatCanBeRead(t *testing.T) {
+	t.Parallel()
+	key := newKeyPair(t, "1")
+	changes := map[string]func(path string) error{"deleted": os.Remove}
+	for name, source := range badSources(t, key) {
+		changes[name] = func(path string) error { return os.WriteFile(path, []byte(source.text), 0o600) }
+	}
+
+	for name, change := range changes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				path := testutil.TempFile(t, "keys", keys)
+				path := testutil.TempFile(t, "keys", jwkSet(t, key))
 				source := `{file: "` + path + `"}`
 				v := newVerifier(t, clientsFile(source, source), nil)
 				cached := key.sign(t, serviceAccountClaims(time.Now()))
-				verifyWith := func(step, text string, want error) {
+				verify := func(step string, want error) {
 					t.Helper()
-					testutil.WriteFile(t, path, text)
-					time.Sleep(time.Minute)
+					time.Sleep(2 * time.Second)
 					if _, err := v.Verify(t.Context(), cached, ""); !errors.Is(err, want) {
 						t.Errorf("workload, %s: got %v, want %v", step, err, want)
 					}
@@ -61,12 +75,44 @@ func TestKeySourceIsBelievedIfItParses(t *testing.T) {
 						t.Errorf("private_key_jwt, %s: got %v, want %v", step, err, want)
 					}
 				}
+				verify("at first", nil)
 
-				verifyWith("at first", keys, nil)
-				verifyWith("after the change", test.text, test.want)
-				verifyWith("damaged afterward", "damaged", test.want)
-				verifyWith("restored", keys, nil)
+				if err := change(path); err != nil {
+					t.Fatal(err)
+				}
+				verify("after the change", assertion.ErrUnavailable)
+
+				testutil.WriteFile(t, path, jwkSet(t, key))
+				verify("restored", nil)
 			})
+		})
+	}
+}
+
+func TestKeyServerIsBelievedIfItsResponseParses(t *testing.T) {
+	t.Parallel()
+	key := newKeyPair(t, "1")
+	for name, source := range badSources(t, key) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server, clock := newKeyServer(t, jwkSet(t, key)), clocktest.New(time.Now())
+			v := newVerifier(t, server.clientsFile(""), withClock(clock.Now))
+			if _, err := v.Verify(t.Context(), key.sign(t, server.jobClaims(clock.Now())), ""); err != nil {
+				t.Fatal(err)
+			}
+
+			server.publish(source.text, http.StatusOK)
+			clock.Advance(time.Hour)
+			_, _ = v.Verify(t.Context(), newKeyPair(t, "2").sign(t, server.jobClaims(clock.Now())), "") // waits for the fetch
+			_, err := v.Verify(t.Context(), key.sign(t, server.jobClaims(clock.Now())), "")
+
+			var want error
+			if source.withdraws {
+				want = assertion.ErrUnavailable
+			}
+			if !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
 		})
 	}
 }
