@@ -109,7 +109,7 @@ func TestAccessTokenCauses(t *testing.T) {
 	exchange(with("sub", "orders"), "")
 	s.wantCause("the subject is a client", "wrong_subject verified portal t1")
 	exchange(signedBy(t, s.vault, map[string]any{"sub": "gone", "client_id": "gone"}), "")
-	s.wantCause("the subject is a removed client", "wrong_subject verified gone t1")
+	s.wantCause("the subject is a removed client", "unknown_client verified gone t1")
 	exchange(valid, "&actor_token_type=urn:ietf:params:oauth:token-type:jwt&actor_token="+with("jti", "t3"))
 	s.wantCause("another actor", "wrong_subject not_checked")
 	for _, c := range []struct {

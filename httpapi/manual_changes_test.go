@@ -11,6 +11,7 @@ import (
 	"signet/clients"
 	"signet/internal/dpop/dpoptest"
 	"signet/testutil/doctest"
+	"signet/testutil/expect"
 )
 
 var dpopSettings = entrySettings{"dpop": "true", "dpop_urls": `["` + refreshPage + `"]`}
@@ -31,16 +32,17 @@ func TestEntryChangesTable(t *testing.T) {
 		"Add an audience or scope":                         {{after: entrySettings{"audiences": "[mail, shop, billing]", "scopes": "[read, write, send]"}}},
 		"Remove some of the session's audiences or scopes": {{after: entrySettings{"audiences": "[shop]", "scopes": "[read]"}}},
 
-		"Remove all of its audiences": {{after: entrySettings{"audiences": "[mail]"}}},
-		"Remove all of its scopes":    {{after: entrySettings{"scopes": "[send]"}}},
-		"Remove its `subjects` pattern or `users` rule": {
-			{after: entrySettings{"subjects": `["staff:*"]`}},
+		"Remove all of its audiences":   {{after: entrySettings{"audiences": "[mail]"}}},
+		"Remove all of its scopes":      {{after: entrySettings{"scopes": "[send]"}}},
+		"Remove its `subjects` pattern": {{after: entrySettings{"subjects": `["staff:*"]`}}},
+		"Remove or tighten its `users` rule": {
 			{after: noUsers, federated: true},
-		},
-		"Add a `users` rule or its `scope_claim`, or tighten its `claims`": {
-			{before: noUsers, after: entrySettings{"users": "[{issuer: okta}]", "grants": "[issue, refresh_token, token_exchange]"}},
 			{after: entrySettings{"users": "[{issuer: okta, claims: {groups: staff}}]"}, federated: true},
 			{after: entrySettings{"users": "[{issuer: okta, scope_claim: scp}]"}, federated: true},
+		},
+		"Add, loosen or reorder `users` rules": {
+			{before: noUsers, after: entrySettings{"users": "[{issuer: okta}]", "grants": "[issue, refresh_token, token_exchange]"}},
+			{after: entrySettings{"users": "[{issuer: okta, claims: {groups: staff}}, {issuer: okta}]"}, federated: true},
 		},
 		"Lower `absolute` or `idle`": {
 			{after: entrySettings{"absolute": "1m"}},
@@ -97,12 +99,10 @@ func (s *sessionSite) wantSuspended(session siteResponse, cell string, original 
 	if log := s.server.log.String(); len(names) > 1 && !strings.Contains(log, `"cause":"`+names[1][1]+`"`) {
 		s.t.Errorf("the log lacks the cause %s:\n%s", names[1][1], log)
 	}
-	if listed := s.call("admin", http.MethodGet, "/v1/sessions?client=app", "").Sessions; len(listed) != 1 {
-		s.t.Errorf("got sessions %v, want one", listed)
-	}
-	if !s.verifies(session.AccessToken, "shop") {
-		s.t.Error("the session's access token is rejected")
-	}
+	expect.Equal(s.t, "the access token passes", s.verifies(session.AccessToken, "shop"), names[0][1] != "invalid_client")
+	// This site's store has no Limit, so it lists suspended sessions too.
+	expect.Equal(s.t, "stored sessions", len(s.call("admin", http.MethodGet, "/v1/sessions?client=app", "").Sessions), 1)
+
 	s.entries["app"] = original
 	s.deploy()
 	s.must(s.refresh("app", session))
@@ -111,12 +111,12 @@ func (s *sessionSite) wantSuspended(session siteResponse, cell string, original 
 // hasEffect refreshes the session, and reports whether cell describes the result.
 func (s *sessionSite) hasEffect(session siteResponse, cell string) bool {
 	s.t.Helper()
-	if cell == "Needs a proof, but **any key works**" {
+	if cell == "Needs a proof, and a [browser's proof](recipes/dpop.md#browsers) binds the session to its key" {
 		s.wantError(s.refresh("app", session), "invalid_dpop_proof")
-		for range 2 {
-			s.key = dpoptest.NewKey(s.t)
-			session = s.must(s.refresh("app", session))
-		}
+		s.key = dpoptest.NewKey(s.t)
+		session = s.must(s.refresh("app", session))
+		s.key = dpoptest.NewKey(s.t)
+		s.wantError(s.refresh("app", session), "invalid_grant")
 		return session.TokenType == "DPoP"
 	}
 

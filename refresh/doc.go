@@ -13,6 +13,7 @@
 //	listing and counting sessions      index.go, list.go, count.go
 //	revoking a session                 revoke.go
 //	revoking all of a user or client   [Store.RevokeAll], then revokedbefore.go
+//	binding a session to a key         bind.go
 //	retries that received a 503        unserved.go
 //	an identity provider's logouts     login.go
 //	an access token's status           [Store.Denied] in denied.go

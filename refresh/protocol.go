@@ -21,6 +21,7 @@ const (
 	outcomeForward    outcome = "forward"   // the token is newer than the session record because Redis lost a write
 	outcomeSuperseded outcome = "overtaken" // the token was just superseded by more recent refreshes
 	outcomeLate       outcome = "late"      // the commit arrived after its caller gave up
+	outcomeChanged    outcome = "changed"   // the record's body is no longer the one that was checked
 )
 
 // Outcomes that revoke the session or find no active one.

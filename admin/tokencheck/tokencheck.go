@@ -181,7 +181,7 @@ func (c *checks) addResponse(t *token, r verification) {
 	case c.signature.Result != Passed:
 		c.revocation = newCheck(NotChecked, "the signature was not checked")
 	default:
-		c.revocation = newCheck(Failed, "every local check passed but /v1/verify rejects the token, so it was probably revoked").
+		c.revocation = newCheck(Failed, "every local check passed but /v1/verify rejects the token, so it was probably revoked, or its client was disabled or removed").
 			withRemedy("request a new token, or log in again")
 	}
 }

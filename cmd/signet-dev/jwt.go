@@ -141,13 +141,18 @@ func (h *jwtHandler) sign(ctx context.Context, key signer.Key, req jwtRequest) (
 // validToken returns the default header and claims for a token whose issuer is iss, a raw
 // JSON value. If iss is nil, the issuer is Signet.
 func (h *jwtHandler) validToken(key signer.Key, iss json.RawMessage) (header, claims map[string]any) {
+	clientID := defaultClientID(func(id string) bool {
+		c, listed := h.registry.Lookup(id)
+		return listed && c.Disabled
+	})
+
 	now := time.Now()
 	header = map[string]any{"alg": key.Algorithm, "kid": key.KID, "typ": "at+jwt"}
 	claims = map[string]any{
 		"iss":       h.issuer,
-		"sub":       "test",
+		"sub":       clientID,
 		"aud":       h.audience,
-		"client_id": "test",
+		"client_id": clientID,
 		"jti":       rand.Text(),
 		"iat":       now.Unix(),
 		"nbf":       now.Unix() - 5,

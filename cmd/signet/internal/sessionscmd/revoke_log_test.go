@@ -127,6 +127,19 @@ func TestRevokeWithYesRevokesBeforeItCounts(t *testing.T) {
 	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
 }
 
+func TestSuspendedSessionIsRevokedButNotListed(t *testing.T) {
+	f := newSessionsFixture(t)
+	_, sid := f.login("user:alice", "removed", "")
+
+	bySubject, _ := f.sessions(clitest.ExitOK, "list", "--subject", "user:alice")
+	byClient, _ := f.sessions(clitest.ExitOK, "list", "--client", "removed")
+	plan, _ := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--dry-run")
+
+	expect.Equal(t, "listed for its user", strings.Contains(bySubject, sid), false)
+	clitest.WantContains(t, byClient, sid)
+	clitest.WantContains(t, plan, "(1 active)")
+}
+
 func TestListShowsOnlyWhatReplicasHonor(t *testing.T) {
 	f := newSessionsFixture(t)
 	start := time.Now().Add(-time.Hour).Truncate(time.Second).UTC()
@@ -139,7 +152,7 @@ func TestListShowsOnlyWhatReplicasHonor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testutil.WriteFile(t, cfg.Clients.File, `clients: [{id: login, grants: [issue, refresh_token], audiences: [api], subjects: ["user:*"], idle: 30m}]`)
+	testutil.WriteFile(t, cfg.Clients.File, `clients: [{id: login, grants: [issue, refresh_token], audiences: [api], scopes: [profile], subjects: ["user:*"], idle: 30m}]`)
 
 	stdout, _ := f.sessions(clitest.ExitOK, "list", "--subject", "user:alice", "-o", "json")
 	expect.Equal(t, "the idle session is listed", strings.Contains(stdout, old), false)

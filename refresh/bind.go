@@ -1,0 +1,45 @@
+package refresh
+
+import (
+	"context"
+	"errors"
+)
+
+// A session that began without a proof-of-possession key can be bound to one by a refresh. That
+// is the only change ever made to a record's body. It happens in the commit that rotates the
+// token, so of two concurrent refreshes with different keys, only one succeeds.
+
+// Bind has Commit bind the session to the key with the given thumbprint. It does nothing if the key
+// is empty or the session is already bound.
+func (a *Attempt) Bind(key string) {
+	if key == "" || a.Session.BoundKey != "" {
+		return
+	}
+	a.Session.BoundKey, a.Session.BoundLate = key, true
+	a.boundBody = encodeBody(&a.Session)
+}
+
+// hasForeignKey reports whether a refresh must be rejected because of its key.
+//
+// The key comes before reuse, so that an attacker without it cannot revoke the session with a used
+// token. A session that was bound late is the exception. An attacker may have bound it with a stolen
+// token, and only the user's replay of that token can reveal the theft.
+func (a *Attempt) hasForeignKey(key string) bool {
+	if a.Session.BoundLate && a.checked.outcome == outcomeReuse {
+		return false
+	}
+	return key != "" && a.Session.BoundKey != "" && a.Session.BoundKey != key
+}
+
+var errJustBound = errors.New("a concurrent refresh has bound the session to a key")
+
+// rejectChanged returns the error for a record whose body has changed since the check. Either a
+// concurrent refresh has bound the session, and a retry is judged by that key, or someone has
+// tampered with the record.
+func (s *Store) rejectChanged(ctx context.Context, a *Attempt, v verdict) error {
+	if _, err := s.sessionFrom(ctx, a.sid, v); causeOf(err) == CauseTampered {
+		s.report(ctx, a.event(EventTampered, v))
+		return err
+	}
+	return unavailable("evaluating a refresh token", errJustBound)
+}
