@@ -127,17 +127,29 @@ func TestRevokeWithYesRevokesBeforeItCounts(t *testing.T) {
 	clitest.WantContains(t, stdout, "Sessions revoked: 1.")
 }
 
-func TestSuspendedSessionIsRevokedButNotListed(t *testing.T) {
-	f := newSessionsFixture(t)
-	_, sid := f.login("user:alice", "removed", "")
+func TestWithdrawnClientsSessionIsListedOnlyUnderIt(t *testing.T) {
+	for name, text := range map[string]string{
+		"removed":  "clients: [{id: orders}]",
+		"disabled": `clients: [{id: login, enabled: false, grants: [issue, refresh_token], audiences: [api], scopes: [profile], subjects: ["user:*"]}]`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSessionsFixture(t)
+			_, sid := f.login("user:alice", "login", "")
+			cfg, err := config.Load(f.config)
+			if err != nil {
+				t.Fatal(err)
+			}
+			testutil.WriteFile(t, cfg.Clients.File, text)
 
-	bySubject, _ := f.sessions(clitest.ExitOK, "list", "--subject", "user:alice")
-	byClient, _ := f.sessions(clitest.ExitOK, "list", "--client", "removed")
-	plan, _ := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--dry-run")
+			bySubject, _ := f.sessions(clitest.ExitOK, "list", "--subject", "user:alice")
+			byClient, _ := f.sessions(clitest.ExitOK, "list", "--client", "login")
+			plan, _ := f.sessions(clitest.ExitOK, "revoke", "--subject", "user:alice", "--dry-run")
 
-	expect.Equal(t, "listed for its user", strings.Contains(bySubject, sid), false)
-	clitest.WantContains(t, byClient, sid)
-	clitest.WantContains(t, plan, "(1 active)")
+			expect.Equal(t, "listed for its user", strings.Contains(bySubject, sid), false)
+			clitest.WantContains(t, byClient, sid)
+			clitest.WantContains(t, plan, "(1 active)")
+		})
+	}
 }
 
 func TestListShowsOnlyWhatReplicasHonor(t *testing.T) {
