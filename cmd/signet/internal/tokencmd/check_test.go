@@ -20,6 +20,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/admin/tokencheck"
+	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/httpapi"
@@ -67,9 +68,14 @@ func newCheckFixture(t *testing.T) *checkFixture {
 	if _, _, err := sessions.RevokeAll(t.Context(), refresh.Owner{Subject: "revoked"}); err != nil {
 		t.Fatal(err)
 	}
+	registry, err := clients.Open(clients.Config{Path: testutil.TempFile(t, "clients.yaml", "clients: [{id: orders}]"), Logger: logger})
+	if err != nil {
+		t.Fatal(err)
+	}
 	service := issuer.New(issuer.Config{
 		Signer:   signer.New(signer.Config{Keys: f.vault, Backend: f.vault, Issuer: checkIssuer, ClockSkew: time.Minute}),
 		Sessions: sessions,
+		Clients:  registry,
 	})
 	formerKey, err := json.Marshal(jose.JSONWebKey{KeyID: "2021", Key: f.former.Key("former", 1).Public})
 	if err != nil {
@@ -181,6 +187,7 @@ func TestCheckFindsTheCause(t *testing.T) {
 		"not yet valid":           {token: es(claims{"nbf": now + 800}), code: 3, want: "+++x..+.", text: "not valid before"},
 		"other audience":          {token: valid, flags: "--audience billing", code: 3, want: "++++x.+.", text: `got ["` + checkAPI + `"], want "billing"`},
 		"missing scope":           {token: valid, flags: "--scope a --scope c", code: 3, want: "++++.x++", text: `got "a b", want "a c"`},
+		"removed client":          {token: es(claims{"client_id": "gone"}), code: 3, want: "++++..+x", text: "disabled or removed", inLog: true},
 		"revoked":                 {token: es(claims{"sub": "revoked"}), code: 3, want: "++++..+x", text: "probably revoked", inLog: true},
 		"refresh token":           {token: "sgr_" + strings.Repeat("s", 60), code: 3, text: "refresh token", notSent: true},
 		"error response":          {token: `{"error_description":"no such client","error":"invalid_client"}`, code: 3, text: "invalid_client (no such client)", notSent: true},
