@@ -103,8 +103,8 @@ func userExamples(t *testing.T) map[string]ruleExample {
 		"Keycloak": keycloak,
 		"Keycloak's groups": spanExample(t, recipe, "groups: ", otherTests+"keycloak-group.yaml", reports).
 			in(doctest.Replace(t, recipe, keycloak.clients, "realm_access: {roles: clerk}", "%s")),
-		"verified email": spanExample(t, guide, "email_verified: ", otherTests+"verified-email.yaml").
-			in(portalFile("okta", okta, `audience: 0oa1portal, subject: "okta:{email}", claims: {%s}`)),
+		"verified email": spanExample(t, guide, `subject: "okta:{email}"`, otherTests+"verified-email.yaml").
+			in(portalFile("okta", okta, "audience: 0oa1portal, %s")),
 		"may_act": spanExample(t, exchange, "claims: {may_act:", otherTests+"may-act.yaml").
 			in(portalFile("okta", okta, "audience: 0oa1portal, %s")).replacing(t, "CLIENT_ID", "0oa1portal"),
 		"partner": blockExample(t, exchange, "- id: partner-shop", otherTests+"partner-grant.yaml"),
