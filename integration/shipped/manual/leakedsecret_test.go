@@ -12,6 +12,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestLeakedSecretRunbook(t *testing.T) {
@@ -37,6 +38,38 @@ func TestLeakedSecretRunbook(t *testing.T) {
 	in.Restart(t, in.host)
 	in.attacker.wantAccess(t, "")
 	in.host.StartSession(t, in.loginService, "user:alice")
+}
+
+func TestLeakedSecretRunbookWithStaleReplica(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	in := newIncident(t, false)
+	section := in.page.Section(t, "Leaked client secret")
+	block := func(text string) string {
+		return "exec 2>&1\n" + section.BlockWith(t, text, "orders", in.loginService.ID)
+	}
+	leaked, edited := in.loginService, filepath.Join(in.term.dir, "clients.yaml")
+
+	// The second replica has its own copy of the file, at another path.
+	stale := in.StartSignet(t)
+	stale.WaitReady(t)
+	config, copied := in.Config(in.Replicas()-1), testutil.TempFile(t, "clients.yaml", testutil.ReadFile(t, edited))
+	testutil.WriteFile(t, config, regexp.MustCompile(`[^\s"]*clients\.yaml`).ReplaceAllLiteral(testutil.ReadFile(t, config), []byte(copied)))
+	in.Restart(t, stale)
+
+	in.term.run(t, block("--replace"))
+	revoke := confirmed(block("signet sessions revoke"))
+	failure := in.term.run(t, "("+revoke+"\n) || echo FAILED")
+	wantText(t, "the first revocation", failure, "FAILED")
+	wantText(t, "the first revocation", failure, "an old credential may still work at these replicas")
+	expect.Equal(t, "replicas that differ", strings.Count(failure, "differs from this host's files"), 1)
+
+	stale.StartSession(t, leaked, "user:intruder")
+	testutil.WriteFile(t, copied, testutil.ReadFile(t, edited))
+	wantText(t, "the second revocation", in.term.run(t, revoke), "have this host's clients")
+
+	stale.Post(t, "/oauth2/token", leaked, url.Values{"grant_type": {"client_credentials"}}).Want(t, http.StatusUnauthorized)
+	wantNoText(t, "the sessions", in.term.run(t, "signet sessions list --client "+leaked.ID), "user:intruder")
 }
 
 func TestLeakedSecretRunbookWithCopy(t *testing.T) {
@@ -84,9 +117,7 @@ func (in *incident) replaceLeakedSecret(t *testing.T) {
 			term.checkStderr = nil // the validation warns about the test's short intervals
 			in.loginService.Secret = printedSecret(t, term.run(t, block("--replace")))
 		}},
-		{"wait until every replica rejects the old secret", func() {
-			harness.Eventually(t, time.Minute, "the old secret is rejected", func() bool { return !in.attacker.useClientSecret(t) })
-		}},
+		{"Deploy `clients.yaml`", func() {}}, // the replica reads the edited file, and the next step waits for that
 		{"signet sessions revoke", func() { in.term.run(t, confirmed(block("signet sessions revoke"))) }},
 	}) {
 		in.attacker.act(t)

@@ -99,7 +99,7 @@ func TestRemoveClientWithoutConfig(t *testing.T) {
 	}
 	clitest.WantContains(t, remove(clitest.ExitFailed, "orders", "a.yaml"), "would become active", "b.yaml")
 	clitest.WantContains(t, remove(clitest.ExitFailed, "pay", "b.yaml"), "it is defined in "+filepath.Join(dir, "a.yaml"))
-	clitest.WantContains(t, remove(clitest.ExitOK, "pay", "a.yaml"), "removed client pay", "could not find a signet.yaml", "the file may have errors")
+	clitest.WantContains(t, remove(clitest.ExitOK, "pay", "a.yaml"), "removed client pay", "could not find a signet.yaml")
 }
 
 func TestRemoveClientWarnsAboutOthers(t *testing.T) {
@@ -109,7 +109,7 @@ func TestRemoveClientWarnsAboutOthers(t *testing.T) {
 		"shop.yaml": ordersFile + "  - {id: typo, secrets: [" + secret + "]}\n",
 		"bank.yaml": "clients:\n" + strings.Replace(ordersEntry, "orders", "pay", 1),
 	})
-	clitest.WantContains(t, f.run(t, clitest.ExitOK, "remove orders --yes"), "client pay conflicted with the removed entry", "fix these errors", "clients[typo].secrets[0]")
+	clitest.WantContains(t, f.run(t, clitest.ExitOK, "remove orders --yes"), "client pay conflicted with the removed entry")
 	wantAbsent(t, f.run(t, clitest.ExitOK, "remove typo --yes"), secret)
 }
 

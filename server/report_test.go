@@ -1,0 +1,42 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"testing"
+	"time"
+
+	"signet/redisstate"
+	"signet/testutil"
+	"signet/testutil/expect"
+)
+
+func TestReplicaReportsItsClientsWithoutVault(t *testing.T) {
+	t.Parallel()
+	s := assembleReplica(t, slog.New(slog.DiscardHandler), "")
+	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	go func() { done <- s.runReports(ctx) }()
+	defer func() {
+		stop()
+		<-done
+	}()
+
+	testutil.WriteFile(t, s.cfg.Clients.File, "clients: [{id: orders}]\n")
+	if err := s.registry.Reload(); err != nil {
+		t.Fatal(err)
+	}
+
+	var reports []redisstate.Report
+	testutil.PollUntil(t, time.Minute, "the client is reported", func() bool {
+		reports, _, _ = s.shared.Replicas.Read(ctx)
+		return len(reports) == 1 && len(reports[0].Clients) == 1
+	})
+	got := reports[0]
+	expect.Equal(t, "name", got.Name, s.cfg.Audit.Replica)
+	expect.Equal(t, "process", got.PID, os.Getpid())
+	expect.Equal(t, "version", got.Version, "dev")
+	expect.Equal(t, "MAC key", got.MACKey, "signet-refresh")
+	expect.Equal(t, "rings", got.Rings, map[string][]string{"signet-es256": {}})
+}
