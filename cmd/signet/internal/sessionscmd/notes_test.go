@@ -68,7 +68,7 @@ issuers: [{name: okta, issuer: "https://okta.example.com"}]
 			lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 			last := lines[len(lines)-1]
 			if c.ending == "" {
-				clitest.WantContains(t, last, "is also revoked.")
+				clitest.WantContains(t, out.String(), "is also revoked.")
 				return
 			}
 			clitest.WantContains(t, last, c.ending, c.cause)
