@@ -45,9 +45,7 @@ func TestLeakedSecretRunbookWithStaleReplica(t *testing.T) {
 	harness.OnlyOn(t, harness.Process)
 	in := newIncident(t, false)
 	section := in.page.Section(t, "Leaked client secret")
-	block := func(text string) string {
-		return "exec 2>&1\n" + section.BlockWith(t, text, "orders", in.loginService.ID)
-	}
+	block := func(text string) string { return section.BlockWith(t, text, "orders", in.loginService.ID) }
 	leaked, edited := in.loginService, filepath.Join(in.term.dir, "clients.yaml")
 
 	// The second replica has its own copy of the file, at another path.
@@ -57,8 +55,8 @@ func TestLeakedSecretRunbookWithStaleReplica(t *testing.T) {
 	testutil.WriteFile(t, config, regexp.MustCompile(`[^\s"]*clients\.yaml`).ReplaceAllLiteral(testutil.ReadFile(t, config), []byte(copied)))
 	in.Restart(t, stale)
 
-	in.term.run(t, block("--replace"))
-	revoke := confirmed(block("signet sessions revoke"))
+	in.term.run(t, "exec 2>&1\n"+block("--replace"))
+	revoke := "exec 2>&1\n" + confirmed(block("signet sessions revoke"))
 	failure := in.term.run(t, "("+revoke+"\n) || echo FAILED")
 	wantText(t, "the first revocation", failure, "FAILED")
 	wantText(t, "the first revocation", failure, "an old credential may still work at these replicas")
