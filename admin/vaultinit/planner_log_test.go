@@ -81,6 +81,7 @@ func TestUnreadableLogIsReplaced(t *testing.T) {
 	f := newFakeVault()
 	mustRun(t, f, nil)
 	f.stored[logHead] = map[string]any{"data": map[string]any{"segment": "not JSON"}, "metadata": map[string]any{"version": 3}}
+	f.stored["signet-revocations/metadata/log/head"] = map[string]any{"current_version": 3}
 
 	out := mustRun(t, f, nil)
 

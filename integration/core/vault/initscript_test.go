@@ -153,6 +153,7 @@ func TestTicketWithLimitedToken(t *testing.T) {
 	harness.OnlyOn(t, harness.Process)
 	vault := harness.NewVault(t)
 	vault.Must(t, http.MethodPost, "sys/mounts/transit", map[string]any{"type": "transit", "seal_wrap": true})
+	vault.Must(t, http.MethodPost, "sys/mounts/signet-revocations", map[string]any{"type": "kv-v2"})
 	vault.Must(t, http.MethodPost, "sys/auth/approle", map[string]any{"type": "approle"})
 	dir := t.TempDir()
 	harness.InstallVaultCommand(t, dir)
@@ -173,17 +174,17 @@ func TestTicketWithLimitedToken(t *testing.T) {
 			Env:        []string{"VAULT_ADDR=" + vault.Addr, "PATH=" + dir + ":" + os.Getenv("PATH")},
 		}.Run(t)
 	}
-	const keys, policies, roles = "transit/keys/*", "sys/policies/acl/*", "auth/approle/role/*"
+	const keys, log, policies, roles = "transit/keys/*", "signet-revocations/config", "sys/policies/acl/*", "auth/approle/role/*"
 
 	for range 2 {
-		out := runTicket(keys, policies, roles).Want(t, 0).Stdout
+		out := runTicket(keys, log, policies, roles).Want(t, 0).Stdout
 		expect.Equal(t, "wrapping tokens", strings.Count(out, "wrapping_token:"), 2)
 	}
 	mount, _ := vault.Must(t, http.MethodGet, "sys/mounts", nil)["transit/"].(map[string]any)
 	expect.Equal(t, "seal_wrap", mount["seal_wrap"], true)
 
 	// The roles exist by now, so only the script keeps these runs from creating credentials.
-	for _, paths := range [][]string{{policies, roles}, {keys, roles}, {keys, policies, "auth/approle/role/+/secret-id"}} {
+	for _, paths := range [][]string{{log, policies, roles}, {keys, log, roles}, {keys, policies, roles}, {keys, log, policies, "auth/approle/role/+/secret-id"}} {
 		out := runTicket(paths...).Want(t, 1, "permission denied", "Stopped.").Stdout
 		expect.Equal(t, fmt.Sprint("wrapping tokens with ", paths), strings.Count(out, "wrapping_token:"), 0)
 	}
