@@ -237,7 +237,7 @@ func (i *isolationTest) revokeSessions(t *testing.T) {
 
 func (i *isolationTest) changeKeys(t *testing.T) {
 	t.Helper()
-	i.neighbor.run(t, "keys", "revoke", "--kid", i.kid, "--yes").Want(t, 0)
+	i.neighbor.run(t, "keys", "revoke", "--kid", i.kid, "--yes").Want(t, 1) // the neighbor has never known that kid
 	if out := i.neighbor.run(t, "keys", "list").Want(t, 0).Output(); strings.Contains(out, i.owner.ring()) {
 		t.Errorf("keys list shows the owner's ring:\n%s", out)
 	}
