@@ -154,7 +154,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $labels.instance }} rejected some client configuration: {{ $labels.place }}'
-          description: 'Clients whose entries were edited receive a 503. Other clients of a rejected file stop when the replica restarts.'
+          description: 'Rejected entries that were edited receive a 503, and so do all clients of a file that has been missing, unreadable or empty for a minute. More clients may stop when the replica restarts.'
           runbook: docs/operations.md#signetclientsstale
       - alert: SignetClientsDiffer
         expr: |

@@ -71,7 +71,18 @@ func (c *replicaCheck) finish(ctx context.Context, o *revokeOptions) error {
 		agreement += ". If you have withdrawn a credential, test it, and run this command again once it is rejected"
 	}
 	cli.Printf(c.cmd, "%s. No other replica was checked:\n  %s\n", capitalize(agreement), comparison.Names())
+	if c.fetchesKeys(o.owner.ClientID) {
+		cli.Printf(c.cmd, "The client's keys are at a URL, and the copies that replicas cache were not compared. If you have withdrawn a key there, restart the replicas, and run this command again.\n")
+	}
 	return nil
+}
+
+func (c *replicaCheck) fetchesKeys(id string) bool {
+	if c.registryErr != nil {
+		return false
+	}
+	client, known := c.registry.Lookup(id)
+	return known && client.Keys.URL != ""
 }
 
 // revokeAgain covers the time in which a replica may still have accepted an old credential.

@@ -28,6 +28,19 @@ func (f *sessionsFixture) clientsFile() (path, text string) {
 	return cfg.Clients.File, string(testutil.ReadFile(f.t, cfg.Clients.File))
 }
 
+func TestRevokingClientSaysThatFetchedKeysWereNotCompared(t *testing.T) {
+	f := newSessionsFixture(t)
+	const text = "clients: [{id: remote, keys: {url: 'https://remote.example.com/keys'}}, {id: local}]"
+	path, _ := f.clientsFile()
+	testutil.WriteFile(t, path, text)
+	clitest.NewReplica(t, f.redis, "a")(text)
+
+	for id, want := range map[string]bool{"remote": true, "local": false} {
+		stdout, _ := f.sessions(clitest.ExitOK, "revoke", "--client", id, "--yes")
+		expect.Equal(t, id+": the output names the limit", strings.Contains(stdout, "were not compared"), want)
+	}
+}
+
 func TestRevokingClientChecksReplicas(t *testing.T) {
 	remove := func(t *testing.T, path string) {
 		if err := os.Remove(path); err != nil {
