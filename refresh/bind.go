@@ -19,16 +19,21 @@ func (a *Attempt) Bind(key string) {
 	a.boundBody = encodeBody(&a.Session)
 }
 
-// hasForeignKey reports whether a refresh must be rejected because of its key.
+// checkKey rejects a refresh whose key is not the session's.
 //
 // The key comes before reuse, so that an attacker without it cannot revoke the session with a used
 // token. A session that was bound late is the exception. An attacker may have bound it with a stolen
-// token, and only the user's replay of that token can reveal the theft.
-func (a *Attempt) hasForeignKey(key string) bool {
-	if a.Session.BoundLate && a.checked.outcome == outcomeReuse {
-		return false
+// token, and only the user's replay of that token can reveal the theft. A retry would have the same
+// key, so no grace period applies.
+func (s *Store) checkKey(ctx context.Context, a *Attempt, key string) error {
+	if key == "" || a.Session.BoundKey == "" || a.Session.BoundKey == key {
+		return nil
 	}
-	return key != "" && a.Session.BoundKey != "" && a.Session.BoundKey != key
+	if a.Session.BoundLate && a.token.generation < a.checked.record.generation {
+		a.policy.Grace, a.policy.LostAfter = 0, 0
+		return s.revokeForReuse(ctx, a, a.checked)
+	}
+	return invalid(CauseKey)
 }
 
 var errJustBound = errors.New("a concurrent refresh has bound the session to a key")

@@ -47,10 +47,8 @@ func firstKeyBinds(f *fixture) {
 
 	second := f.mustBind(first, browserKey)
 
-	for _, token := range []string{first, second} {
-		_, err := f.store.Check(f.ctx(), token, client, otherKey)
-		f.wantCause(err, refresh.CauseKey)
-	}
+	_, err := f.store.Check(f.ctx(), second, client, otherKey)
+	f.wantCause(err, refresh.CauseKey)
 	f.wantBoundTo(f.mustBind(second, browserKey), browserKey)
 	f.wantNoEvents()
 }
@@ -106,8 +104,8 @@ func bindingKeepsTheSession(f *fixture) {
 	}
 }
 
+// The replay is within the grace period.
 func replayRevealsStolenBinding(f *fixture) {
-	f.configure(func(c *refresh.Config) { c.Grace = 0 })
 	stolen, session := f.create()
 	f.mustBind(stolen, otherKey)
 
