@@ -37,20 +37,19 @@ type Digester struct {
 	digests  map[string]Digest
 	keys     map[string]string // the hash of each key file, by path
 	cas      map[string]string // the same for the CA files of certificate rules
-	fetchCAs map[string]string // the same for the CA files with which keys are fetched
 }
 
 // Digests returns the digest of each client, including the disabled and invalid ones, by ID. The
 // result must not be modified. Unless the clients have changed, it is the previous result.
 func (d *Digester) Digests() map[string]Digest {
 	current := d.Registry.freshSnapshot()
-	if current == d.snapshot && !d.fetchCAChanged() {
+	if current == d.snapshot {
 		return d.digests
 	}
 
 	d.snapshot = current
 	d.digests = make(map[string]Digest, len(current.knownClients))
-	d.keys, d.cas, d.fetchCAs = map[string]string{}, map[string]string{}, map[string]string{}
+	d.keys, d.cas = map[string]string{}, map[string]string{}
 	for id, c := range current.knownClients {
 		if c.Rejected { // its ID may be a pasted secret
 			d.digests[logsafe.MaskSecrets(id)] = Digest{Settings: DigestInvalid}
@@ -59,16 +58,6 @@ func (d *Digester) Digests() map[string]Digest {
 		}
 	}
 	return d.digests
-}
-
-// fetchCAChanged notices the only change that takes effect without a reload.
-func (d *Digester) fetchCAChanged() bool {
-	for path, hash := range d.fetchCAs {
-		if hashCAFile(path) != hash {
-			return true
-		}
-	}
-	return false
 }
 
 func (d *Digester) digest(original *Client) Digest {
@@ -86,11 +75,8 @@ func (d *Digester) digest(original *Client) Digest {
 	}
 	moveKeys := func(s *KeySource) {
 		move(&s.File, d.keys, func(path string) string { return hashKeys(KeySource{File: path}) })
-		move(&s.CACert, d.fetchCAs, hashCAFile)
-		if s.TokenFile != "" { // each host has its own token
-			s.TokenFile = "file"
-		}
-		if s.Set != "" { // a tool such as Helm may have reformatted it
+		s.CACert, s.TokenFile = "", "" // each cluster may have its own for fetching keys
+		if s.Set != "" {               // a tool such as Helm may have reformatted it
 			s.Set = hashKeys(KeySource{Set: s.Set})
 		}
 	}

@@ -82,7 +82,7 @@ func TestDigestsFollowContents(t *testing.T) {
 		"key file":             {"key.pem", newPublicKey(t), "key"},
 		"issuer's key file":    {"idp.pem", newPublicKey(t), "portal"},
 		"CA file":              {"ca.pem", pemtest.NewCA(t).PEM(), "certificate"},
-		"issuer's CA file":     {"fetch.pem", pemtest.NewCA(t).PEM(), "workload"},
+		"issuer's CA file":     {"fetch.pem", pemtest.NewCA(t).PEM(), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -106,13 +106,14 @@ func TestDigestsFollowContents(t *testing.T) {
 func TestDigestMarksMissingFile(t *testing.T) {
 	t.Parallel()
 	d, dir := newDigester(t, newDigestedFiles(t))
-	want := clients.Digest{Settings: d.Digests()["workload"].Settings, Files: clients.DigestInvalid}
+	want := clients.Digest{Settings: d.Digests()["key"].Settings, Files: clients.DigestInvalid}
 
-	if err := os.Remove(filepath.Join(dir, "fetch.pem")); err != nil {
+	if err := os.Remove(filepath.Join(dir, "key.pem")); err != nil {
 		t.Fatal(err)
 	}
+	_ = d.Registry.Reload() // rejects the entry, but keeps it
 
-	expect.Equal(t, "digest", d.Digests()["workload"], want)
+	expect.Equal(t, "digest", d.Digests()["key"], want)
 }
 
 func TestDigestsRevealNoSecret(t *testing.T) {
@@ -146,7 +147,7 @@ func TestDigestIsStable(t *testing.T) {
 		"key":         "lHlVV4o6UOdx",
 		"portal":      "YhsmcdemqiD8",
 		"secret":      "6wloJJ6ebAku",
-		"workload":    "WX15_xkCQCJG",
+		"workload":    "z6U6pfznrnkH",
 	})
 }
 

@@ -19,28 +19,34 @@ type entryKey struct{ setting, value string }
 // entrySums holds a hash of each entry's text.
 type entrySums map[entryKey][sha256.Size]byte
 
+func (s entrySums) has(key entryKey) bool {
+	_, found := s[key]
+	return found
+}
+
 // An item is the text of a list item, or of a whole list that starts on the line of its heading.
 // Blank lines, and lines with only a comment, are left out.
 type item struct {
 	text strings.Builder
 	keys []entryKey
 
+	heading  string
 	first    bool // under its heading
 	flow     bool // the settings are in braces, so their indentation means nothing
 	column   int  // where the item's own settings start
 	nestedAt int  // the least indentation of a nested value's lines
 }
 
-func newItem(first, flow bool) *item {
-	return &item{first: first, flow: flow, column: math.MaxInt, nestedAt: math.MaxInt}
+func newItem(heading string) *item {
+	return &item{heading: heading, column: math.MaxInt, nestedAt: math.MaxInt}
 }
 
 var (
-	entryKeyPattern = regexp.MustCompile(`(?:^|[{,])\s*["']?(id|name)["']?\s*:\s*(?:&\S+\s+)?["']?([\w.~@/-]+)`)
+	entryKeyPattern = regexp.MustCompile(`(?:^|[{,])\s*["']?(id|name)["']?\s*:\s*(?:&[^\s\[\]{},]+\s+)?["']?([\w.~@/-]+)`)
 	// openerPattern matches a line whose value follows on the next lines.
-	openerPattern = regexp.MustCompile(`:(\s+[&!|>]\S*)*$`)
+	openerPattern = regexp.MustCompile(`:(\s+[&!|>]\S*)*(\s*[\[{])?$`)
 	// flowListPattern matches a heading whose list follows on the same line.
-	flowListPattern = regexp.MustCompile(`^["']?(clients|issuers)["']?\s*:\s*[^\s&]`)
+	flowListPattern = regexp.MustCompile(`^["']?(clients|issuers)["']?\s*:\s*\[.`)
 	flowMapPattern  = regexp.MustCompile(`^(&\S+\s+)?\{`)
 	anchorPattern   = regexp.MustCompile(`[\s\[{,:]&([^\s\[\]{},]+)`)
 	aliasPattern    = regexp.MustCompile(`\*([^\s\[\]{},]+)`)
@@ -51,14 +57,14 @@ var (
 func sumEntries(text string) entrySums {
 	sums, anchors := entrySums{}, map[string][sha256.Size]byte{}
 	for _, it := range joinUnnamed(splitItems(text)) {
-		text := it.text.String()
+		text := strings.TrimRight(it.text.String(), " \n,]}") // in JSON, these depend on what follows
 		sum := sha256.Sum256([]byte(text))
 		for _, alias := range aliasPattern.FindAllStringSubmatch(text, -1) {
 			sum = joinSums(sum, anchors[alias[1]])
 		}
 
 		for _, anchor := range anchorPattern.FindAllStringSubmatch(text, -1) {
-			anchors[anchor[1]] = sum
+			anchors[anchor[1]] = joinSums(anchors[anchor[1]], sum) // the text may be in a comment
 		}
 		for _, key := range it.keys {
 			sums[key] = joinSums(sums[key], sum)
@@ -81,12 +87,14 @@ func joinUnnamed(items []*item) (joined []*item) {
 	return joined
 }
 
-// splitItems starts an item at each heading, and at each dash that is not part of a nested value.
+// splitItems starts an item at each heading, and at each dash or brace outside a nested value.
 // The entries under any other heading, such as `disabled:`, are therefore not items.
 func splitItems(text string) (items []*item) {
-	current := newItem(true, false)
+	current := newItem("")
+	current.first = true
 	items = append(items, current)
 
+	inBrackets := false     // the current list is written as in JSON
 	openerAt := math.MaxInt // the column of the previous line's key, if its value is still to come
 	for line := range strings.Lines(text) {
 		code := strings.TrimRight(withoutComments(line), " \t\r\n")
@@ -100,14 +108,20 @@ func splitItems(text string) (items []*item) {
 		}
 		openerAt = math.MaxInt
 
-		dash := rest == "-" || strings.HasPrefix(rest, "- ")
-		heading, flowList := indent < max(current.column, 1) && isHeading(rest), flowListPattern.MatchString(code)
-		if heading || flowList || (dash && indent < current.nestedAt) {
-			current = newItem(heading || flowList, flowList)
+		marker := rest == "-" || strings.HasPrefix(rest, "- ") || (inBrackets && rest[0] == '{')
+		switch flowList := flowListPattern.FindStringSubmatch(code); {
+		case indent < max(current.column, 1) && headingOf(rest) != "":
+			current, inBrackets = newItem(headingOf(rest)), strings.HasSuffix(rest, "[")
+			current.first = true
 			items = append(items, current)
-		}
-		if heading {
 			continue
+		case flowList != nil:
+			current = newItem(flowList[1])
+			current.first, current.flow = true, true
+			items = append(items, current)
+		case marker && indent < current.nestedAt:
+			current = newItem(current.heading)
+			items = append(items, current)
 		}
 
 		column := current.add(line, code)
@@ -118,16 +132,17 @@ func splitItems(text string) (items []*item) {
 	return items
 }
 
-// isHeading reports whether a line is `clients:` or `issuers:`, perhaps with a typo. A longer name,
-// such as `xclients:`, is no typo, because it may be meant to turn the entries off.
-func isHeading(line string) bool {
-	word := strings.Trim(line, `"': `)
+// headingOf returns "clients" or "issuers" if line is that heading, perhaps with a typo. A prefix, as
+// in `xclients:`, or a longer suffix is no typo, because it may be meant to turn the entries off.
+func headingOf(line string) string {
+	word := strings.Trim(line, `"':[ `)
 	for _, heading := range []string{"clients", "issuers"} {
-		if len(word) <= len(heading) && strictyaml.EditDistance(word, heading) <= 2 {
-			return true
+		renamed := word != heading && (strings.HasSuffix(word, heading) || len(word) > len(heading)+1)
+		if !renamed && strictyaml.EditDistance(word, heading) <= 2 {
+			return heading
 		}
 	}
-	return false
+	return ""
 }
 
 // add appends a line, whose code has no comment, and returns the column of its key. The text keeps
@@ -137,14 +152,15 @@ func (it *item) add(line, code string) (column int) {
 
 	setting := strings.TrimLeft(code, " \t-")
 	column = len(code) - len(setting)
-	if it.column == math.MaxInt && setting != "" {
+	if it.column == math.MaxInt && setting != "" && setting != "{" {
 		it.column = column
 		it.flow = it.flow || flowMapPattern.MatchString(setting)
 	}
 
 	if it.flow || column == it.column {
 		for _, match := range entryKeyPattern.FindAllStringSubmatch(setting, -1) {
-			if it.flow || strings.HasPrefix(setting, match[0]) {
+			counts := match[1] == "id" || it.heading != "clients" // a client's rule may require a name
+			if counts && (it.flow || strings.HasPrefix(setting, match[0])) {
 				it.keys = append(it.keys, entryKey{match[1], match[2]})
 			}
 		}

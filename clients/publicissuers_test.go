@@ -29,6 +29,8 @@ func TestOpenRuleIsInvalid(t *testing.T) {
 		{terraform, "claims: {terraform_project_name: shop, terraform_workspace_name: prod}", "HCP Terraform"},
 		{"https://app.eu.terraform.io", "claims: {terraform_run_phase: apply}", "HCP Terraform"},
 		{terraform, "claims: {terraform_workspace_id: ws-1}", ""},
+		{terraform, `claims: {terraform_full_workspace: "organization:acme:project:shop:workspace:*"}`, ""},
+		{terraform, `claims: {terraform_full_workspace: "organization:*:project:shop:workspace:prod"}`, "HCP Terraform"},
 		{terraform, "claims: {terraform_stack_id: st-1}", ""},
 		{terraform, "claims: {terraform_stack_name: shop}", "HCP Terraform"},
 		{terraform, `subject: "organization:acme:project:shop:workspace:prod:run_phase:apply"`, ""},

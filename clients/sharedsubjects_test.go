@@ -2,6 +2,7 @@ package clients_test
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,13 +23,15 @@ func TestDefaultSubjectsHaveOneProvider(t *testing.T) {
 		steps []files
 		want  string
 	}{
-		"the first file wins at startup":   {[]files{{"a.yaml": a, "b.yaml": b}}, "a"},
-		"the earlier provider stays":       {[]files{{"b.yaml": b}, {"a.yaml": a}}, "b"},
-		"a typo hands nothing over":        {[]files{{"b.yaml": b}, {"a.yaml": a}, {"b.yaml": b + "\tx"}}, ""},
-		"the repair restores the provider": {[]files{{"b.yaml": b}, {"a.yaml": a}, {"b.yaml": b + "\tx"}, {"b.yaml": b}}, "b"},
-		"the owner is removed":             {[]files{{"a.yaml": a, "b.yaml": b}, {"a.yaml": "clients: []"}}, "b"},
-		"one provider in two files":        {[]files{{"a.yaml": a, "b.yaml": team("b", "one/", "")}}, "a b"},
-		"subjects are shared on purpose":   {[]files{{"a.yaml": a, "b.yaml": team("b", "two", ", subject: 'sso:{sub}'")}}, "a b"},
+		"the first file wins at startup":           {[]files{{"a.yaml": a, "b.yaml": b}}, "a"},
+		"the earlier provider stays":               {[]files{{"b.yaml": b}, {"a.yaml": a}}, "b"},
+		"a typo hands nothing over":                {[]files{{"b.yaml": b}, {"a.yaml": a}, {"b.yaml": b + "\tx"}}, ""},
+		"the repair restores the provider":         {[]files{{"b.yaml": b}, {"a.yaml": a}, {"b.yaml": b + "\tx"}, {"b.yaml": b}}, "b"},
+		"the owner is removed":                     {[]files{{"a.yaml": a, "b.yaml": b}, {"a.yaml": "clients: []"}}, "b"},
+		"one of the owner's files is removed":      {[]files{{"c.yaml": team("c", "two", ""), "b.yaml": b}, {"a.yaml": a}, {"b.yaml": "clients: []"}}, "c"},
+		"one of the owner's files changes its URL": {[]files{{"a.yaml": team("a", "two", ""), "b.yaml": b}, {"a.yaml": a}}, "b"},
+		"one provider in two files":                {[]files{{"a.yaml": a, "b.yaml": team("b", "one/", "")}}, "a b"},
+		"subjects are shared on purpose":           {[]files{{"a.yaml": a, "b.yaml": team("b", "two", ", subject: 'sso:{sub}'")}}, "a b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -40,7 +43,11 @@ func TestDefaultSubjectsHaveOneProvider(t *testing.T) {
 				_ = f.Reload() // most steps are rejected
 			}
 
-			expect.Equal(t, "active clients", strings.Join(f.IDs(), " "), c.want)
+			served := slices.DeleteFunc(f.IDs(), func(id string) bool {
+				client, _ := f.Lookup(id)
+				return client.HasRejectedIssuer("sso:42")
+			})
+			expect.Equal(t, "clients that serve users", strings.Join(served, " "), c.want)
 		})
 	}
 }

@@ -1,21 +1,28 @@
 package clientcmd
 
 import (
-	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"signet/clients"
 )
 
+// isRead reports whether replicas would read t.file, given its name.
+func (t *target) isRead() bool {
+	info, err := os.Stat(t.clientsConfig().Path)
+	return t.cfg == nil || err != nil || !info.IsDir() || clients.IsFileName(filepath.Base(t.loadedPath()))
+}
+
 // checkAccepted returns an error unless replicas would accept the client, and every other that they
 // accept now, once t.file has the edited text. Only an edit that takes access away may skip it.
 func (t *target) checkAccepted(text, edited string) error {
-	draft := t.draft(edited)
-	if _, found := draft.Lookup(t.id); !found {
-		return errors.New("replicas would not read this file: choose a name that ends in .yaml or .yml and does not start with a dot")
+	if !t.isRead() { // it may be renamed into place later
+		t = &target{id: t.id, file: t.file}
 	}
+	draft := t.draft(edited)
 	errs := draft.Errors()
 	if len(errs) == 0 {
 		return nil

@@ -144,8 +144,8 @@ func TestClientNewChecksEntry(t *testing.T) {
 		_, stderr := signet.Run(t, code, append(args, strings.Fields(c.flags)...)...)
 		clitest.WantContains(t, stderr, c.want)
 	}
-	_, stderr := signet.Run(t, clitest.ExitFailed, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
-	clitest.WantContains(t, stderr, "replicas would not read this file")
+	_, stderr := signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("lost.txt"), "--id", "lost")
+	clitest.WantContains(t, stderr, "replicas will not find the client")
 	_, stderr = signet.Run(t, clitest.ExitOK, "client", "new", "--file", f.file("bank.yaml"), "--id", "app", "--dpop-url", "https://a/token")
 	clitest.WantContains(t, stderr, "--dpop-url has no effect without --dpop")
 	_, stderr = signet.Run(t, clitest.ExitOK, "client", "new", "--file", filepath.Join(f.dir, "other.yaml"), "--id", "elsewhere")
