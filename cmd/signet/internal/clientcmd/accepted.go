@@ -8,12 +8,14 @@ import (
 	"strings"
 
 	"signet/clients"
+	"signet/cmd/signet/internal/cli"
 )
 
 // isRead reports whether replicas would read t.file, given its name.
 func (t *target) isRead() bool {
 	info, err := os.Stat(t.clientsConfig().Path)
-	return t.cfg == nil || err != nil || !info.IsDir() || clients.IsFileName(filepath.Base(t.loadedPath()))
+	inDirectory := t.cfg != nil && err == nil && info.IsDir() && !cli.IsSameFile(t.file, t.cfg.Clients.File)
+	return !inDirectory || clients.IsFileName(filepath.Base(t.loadedPath()))
 }
 
 // checkAccepted returns an error unless replicas would accept the client, and every other that they
