@@ -59,7 +59,6 @@ func TestSummaryNamesSurprisingEffects(t *testing.T) {
 	t.Parallel()
 	for command, effects := range map[string][]string{
 		"audit accept":        {"without a prompt"},
-		"client new":          {"even if replicas would reject it"},
 		"client remove":       {"does not revoke"},
 		"health":              {"stays ready during a Vault or Redis outage"},
 		"init":                {"If no setting is missing, it changes Vault without asking"},

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,12 +64,12 @@ func triggerEvents(t *testing.T, stack *harness.Stack) (refreshedToken string) {
 	// Wait for the canaries to succeed.
 	waitMetric("signet_canaries_total", `result="ok",ring="signet-es256"`, 2)
 
-	// Trigger a failed and a successful reload of the clients file.
+	// Trigger a failed and a successful reload of the clients file, which edits both clients.
 	clientsFile := filepath.Join(filepath.Dir(stack.Config(0)), "clients.yaml")
-	validYAML := testutil.ReadFile(t, clientsFile)
-	testutil.WriteFile(t, clientsFile, "clients: none\n")
+	validYAML := string(testutil.ReadFile(t, clientsFile))
+	testutil.WriteFile(t, clientsFile, "version: 2\n"+validYAML)
 	waitMetric("signet_clients_reloads_total", `result="error"`, 1)
-	testutil.WriteFile(t, clientsFile, validYAML)
+	testutil.WriteFile(t, clientsFile, strings.ReplaceAll(validYAML, "    sessions: ", "    ring: signet-es256\n    sessions: "))
 	waitMetric("signet_clients_reloads_total", `result="ok"`, 1)
 
 	harness.Eventually(t, 30*time.Second, "the replica has saved both clients' last use", func() bool {

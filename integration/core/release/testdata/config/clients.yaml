@@ -1,6 +1,6 @@
 clients:
   - id: login.service_~@1/a-b
-    secrets: ["sha256:SA6fUyUOPD_r0IfUf4v9GKbVZedMEepkDE7o9yNiuuw", "sha256:16WdbEknd1KJzMAq6J7g5vfL6Wqx9Xn_bXqmFdvtGmU"]
+    secrets: ["sha256:TA6fUyUOPD_r0IfUf4v9GKbVZedMEepkDE7o9yNiuuw", "sha256:16WdbEknd1KJzMAq6J7g5vfL6Wqx9Xn_bXqmFdvtGmU"]
     grants: [client_credentials, refresh_token, issue]
     subjects: ["user:*", "*"]
     audiences: [https://api.example.com, billing]

@@ -6,11 +6,11 @@ clients:
   - id: orders
     secrets:
       - {hash: "sha256:16WdbEknd1KJzMAq6J7g5vfL6Wqx9Xn_bXqmFdvtGmU", expires: 2020-01-31}
-      - "sha256:SA6fUyUOPD_r0IfUf4v9GKbVZedMEepkDE7o9yNiuuw"
+      - "sha256:TA6fUyUOPD_r0IfUf4v9GKbVZedMEepkDE7o9yNiuuw"
     assertions: [{issuer: ci, subject: deploy, claims: {ref: main}}]
     keys: {url: https://orders.example.com/jwks}
     grants: [client_credentials, issue, refresh_token, token_exchange]
-    subjects: ["user:*"]
+    subjects: ["user:*", "${TEAM}"] # causes a warning
     users: [{issuer: okta, audience: portal, subject: "email:{email}", claims: {groups: staff}}]
     exchanges: [https://orders.example.com]
     audiences: [https://api.example.com, https://orders.example.com]

@@ -1,9 +1,9 @@
 # A later version of features.yaml, with scopes for each audience and shorter sessions.
 clients:
   - id: orders
-    secrets: ["sha256:SA6fUyUOPD_r0IfUf4v9GKbVZedMEepkDE7o9yNiuuw"]
+    secrets: ["sha256:TA6fUyUOPD_r0IfUf4v9GKbVZedMEepkDE7o9yNiuuw"]
     grants: [client_credentials, issue, refresh_token]
-    subjects: ["user:*"]
+    subjects: ["user:*", "${TEAM}"] # causes a warning
     audiences:
       - https://api.example.com
       - {audience: https://orders.example.com, scopes: [read]}
