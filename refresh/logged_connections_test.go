@@ -20,19 +20,19 @@ func TestReplayDoesNotUseConnectionsToFormerPrimary(t *testing.T) {
 	t.Parallel()
 	w, promoted := newWorld(t, 1), startShard(t)
 	promoted.with(func() { promoted.runID = 7 })
-	var address atomic.Value
-	address.Store(w.shards[0].Addr())
+	var address atomic.Pointer[string]
+	address.Store(new(w.shards[0].Addr()))
 	db := redis.NewClient(&redis.Options{
 		MaxRetries: -1, ReadTimeout: time.Minute, Protocol: 2, PipelineReadBufferSize: 1 << 16, // which gives pipelines their own pool
 		Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, address.Load().(string))
+			return new(net.Dialer).DialContext(ctx, network, *address.Load())
 		},
 	})
 	p := w.startWith(db)
 	w.must(p.guard.Sync(t.Context()))
 	w.must(p.denied.Deny(t.Context(), "revoked", time.Hour))
 
-	address.Store(promoted.Addr())
+	address.Store(new(promoted.Addr()))
 	busy := db.Conn()
 	w.must(busy.Ping(t.Context()).Err()) // so that the next command needs a new connection
 	w.must(p.guard.Sync(t.Context()))
