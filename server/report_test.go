@@ -20,7 +20,9 @@ func TestReplicaReportsItsClientsWithoutVault(t *testing.T) {
 	go func() { done <- s.runReports(ctx) }()
 	defer func() {
 		stop()
-		<-done
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
 	}()
 
 	testutil.WriteFile(t, s.cfg.Clients.File, "clients: [{id: orders}]\n")

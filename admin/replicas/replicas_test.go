@@ -89,12 +89,15 @@ func TestCompare(t *testing.T) {
 		"all old":     {filesWith(t, current), report(t, "a", old), report(t, "b", old), []string{"a" + fromFiles, "b" + fromFiles}, "deploy"},
 		"removed entry": {
 			filesWith(t, current), report(t, "a", current), report(t, "b", extra),
-			[]string{"b runs 1.0 with 2 clients, and differs from this host's files in removed"}, "deploy",
+			[]string{"b runs 1.0 with 2 clients, and differs from this host's files in removed"},
+			"deploy",
 		},
 		"last entry removed": {filesWith(t, "clients: []"), report(t, "a", "clients: []"), report(t, "b", old), []string{"b" + fromFiles}, "deploy"},
 		"damaged report": {
-			filesWith(t, current), report(t, "a", current), redisstate.Report{Name: "b"},
-			[]string{"b has a damaged or incomplete report, so its clients are unknown"}, "deploy",
+			filesWith(t, current), report(t, "a", current),
+			redisstate.Report{Name: "b"},
+			[]string{"b has a damaged or incomplete report, so its clients are unknown"},
+			"deploy",
 		},
 		"no files, same":    {noFiles, report(t, "a", old), report(t, "b", old), nil, "this host has no clients files"},
 		"no files, one old": {noFiles, report(t, "a", current), report(t, "b", old), []string{"a" + fromReplica, "b" + fromReplica}, "deploy"},
@@ -102,7 +105,8 @@ func TestCompare(t *testing.T) {
 		"invalid file":      {filesWith(t, "clients: ["), report(t, "a", old), report(t, "b", old), []string{"a" + fromFiles, "b" + fromFiles}, "serve --check"},
 		"invalid entry": {
 			filesWith(t, "clients: [{id: orders, typo: 1}]"), report(t, "a", "clients: [{id: orders, typo: 1}]"), report(t, "b", old),
-			[]string{"b" + fromFiles}, "serve --check",
+			[]string{"b" + fromFiles},
+			"serve --check",
 		},
 		"unread key file, same":    {withoutKeyFile, withNewKey("a"), report(t, "b", withKey), nil, "lacks key or CA files of orders"},
 		"unread key file, one old": {withoutKeyFile, withNewKey("a"), withNewKey("b"), []string{"a" + fromReplica, "b" + fromReplica}, "deploy"},

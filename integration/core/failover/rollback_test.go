@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -152,6 +153,8 @@ func TestLongRollbacksWithSentinel(t *testing.T) {
 	beginRollbacks(t)
 	g := newReplicationGroup(t)
 	g.onSentinels(t, "SENTINEL", "DEBUG", "INFO-PERIOD", 500) // so that they soon see a replica reconnect
+	// Sentinels promote no replica that has been cut off for ten times this, as in a slow round.
+	g.onSentinels(t, "SENTINEL", "SET", masterName, "down-after-milliseconds", 6000)
 	r := newRollbacks(t, g.options(), laggingGroup{g})
 
 	r.run(t)
@@ -259,6 +262,19 @@ func (c *migratingCluster) start(t *testing.T, shard int) {
 	})
 }
 
+// needs reports whether a shard has the revoked-before time of x's subject or of its login.
+func (c *migratingCluster) needs(t *testing.T, x *target, shard int) bool {
+	t.Helper()
+	tags := []string{hashTag("idp:" + x.user)}
+	reference, _ := harness.Claims(t, x.access)["signet_login"].(string)
+	for part := range strings.SplitSeq(reference, ".") {
+		if _, err := strconv.ParseInt(part, 10, 64); err != nil { // a hash, not a time
+			tags = append(tags, "{"+part+"}")
+		}
+	}
+	return slices.ContainsFunc(tags, func(tag string) bool { return c.shardOf(t, tag) == shard })
+}
+
 // hashTag returns the hash tag of the keys for a subject or a client.
 func hashTag(name string) string {
 	sum := sha256.Sum256([]byte(name))
@@ -283,13 +299,13 @@ func TestLongRollbacksInMigratingCluster(t *testing.T) {
 
 // testDeadShard checks that a dead shard stops only the sessions that have a key on it, even though
 // another shard has to catch up meanwhile, for a replica that has just started. A session needs
-// its record, and the revoked-before times of its subject and its client.
+// its record, and the revoked-before times of its subject, its client and its login.
 func testDeadShard(t *testing.T, r *rollbacks, c *migratingCluster) {
 	t.Helper()
 	dead := (c.shardOf(t, hashTag(r.portal.ID)) + 1) % len(c.Masters)
 	restored := (dead + 1) % len(c.Masters)
 	sessionOn := func(shard int) (x *target) {
-		for x == nil || c.shardOf(t, "signet:s:"+x.sid) != shard || c.shardOf(t, hashTag("idp:"+x.user)) != shard {
+		for x == nil || c.shardOf(t, "signet:s:"+x.sid) != shard || (shard != dead && c.needs(t, x, dead)) {
 			x = r.newTarget(t, startSession)
 		}
 		return x

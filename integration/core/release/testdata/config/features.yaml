@@ -10,7 +10,7 @@ clients:
     assertions: [{issuer: ci, subject: deploy, claims: {ref: main}}]
     keys: {url: https://orders.example.com/jwks}
     grants: [client_credentials, issue, refresh_token, token_exchange]
-    subjects: ["user:*", "${TEAM}"] # causes a warning
+    subjects: ["user:*"]
     users: [{issuer: okta, audience: portal, subject: "email:{email}", claims: {groups: staff}}]
     exchanges: [https://orders.example.com]
     audiences: [https://api.example.com, https://orders.example.com]
@@ -31,5 +31,6 @@ clients:
   - id: demo
     certificates: [{ca_cert: ca.pem, dns: demo.example.com}, {ca_cert: ca.pem, uri: "spiffe://example.com/demo"}]
     certificate_bound: true
+    subjects: ["user:*"] # has no effect, which causes a warning
     grants: [client_credentials]
     audiences: [https://api.example.com]
