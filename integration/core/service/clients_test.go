@@ -134,18 +134,18 @@ func TestClientLastUse(t *testing.T) {
 	}
 }
 
-// TestBrokenClientsFile corrupts a clients file. A replica that is already running must
-// keep serving the clients in that file. A replica that starts later cannot load them, and
+// TestBrokenClientsFile adds a broken entry to a clients file. A running replica must
+// keep serving the other clients in that file. A replica that starts later cannot load them, and
 // must return 503 instead of reporting their credentials as invalid.
 func TestBrokenClientsFile(t *testing.T) {
 	t.Parallel()
 	tm := newTeam(t)
 	stack, file := tm.start(t, harness.Options{}, "")
 	running := stack.Signet(0)
-	if err := os.WriteFile(file, []byte(tm.text+"\tbroken\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(tm.text+"  - id: added\n\tbroken\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, 30*time.Second, "the log names the client", func() bool { return strings.Contains(running.Log(), "clients[keyed]: invalid YAML") })
+	harness.Eventually(t, 30*time.Second, "the log names the client", func() bool { return strings.Contains(running.Log(), "clients[added]: invalid YAML") })
 	fresh := stack.StartSignet(t)
 	fresh.WaitReady(t)
 

@@ -160,7 +160,7 @@ func newScriptShell(t *testing.T) *scriptShell {
 		clients: testutil.ReadFile(t, filepath.Join(dir, "clients.yaml")),
 	}
 
-	const claims = `{"iss": "https://idp.example.com", "aud": "portal", "sub": "1", "email": "a@example.com"}`
+	const claims = `{"iss": "https://idp.example.com", "aud": "portal", "sub": "1", "email": "a@example.com", "email_verified": true}`
 	config := string(testutil.ReadFile(t, stack.Config(0)))
 	access, _ := stack.Signet(0).StartSession(t, stack.Demo, "user:alice")
 	for name, text := range map[string]string{
