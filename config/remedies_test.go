@@ -32,6 +32,7 @@ var safeRemovals = []string{
 	"remove it if no file should hold the records",
 	"remove the setting to use vault.namespace",
 	"remove it to use ES256",
+	"remove the key only to admit all of those",
 	"remove insecure",
 	"remove own_claims",
 	"remove master_name, or set cluster: false",
