@@ -75,6 +75,8 @@ func (c *ReadAfterWriteClient) mayBeLag(path string, err error) bool {
 		// trigger the AppRole lockout, because the connection sends rejected credentials
 		// only twice.
 		return path == "auth/token/lookup-self" && c.isNew(path)
+	case strings.Contains(path, "/data/"): // the revocation log is empty until a replica starts
+		return false
 	case errors.Is(err, vaultapi.ErrNotFound), strings.HasPrefix(path, "auth/") && hasMessage(err, "does not exist"):
 		return c.isNew(path)
 	}
