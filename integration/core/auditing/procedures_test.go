@@ -127,8 +127,8 @@ func (o *operator) wantFindings(t *testing.T, a *auditor, label string, wantExit
 // upgrade follows docs/upgrading.md.
 func (o *operator) upgrade(t *testing.T) {
 	o.stack.Binary = harness.SignetBinary(t)
-	o.restart(t)
 	o.run(t, "vault", "init")
+	o.restart(t)
 	o.run(t, "vault", "check")
 }
 
