@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"signet/internal/logsafe"
-	"signet/internal/regularfile"
 	"signet/internal/tlsutil"
 )
 
@@ -130,11 +129,7 @@ func hashKeys(s KeySource) string {
 
 // hashCAFile is like hashKeys, but for CA certificates.
 func hashCAFile(path string) string {
-	data, err := regularfile.Read(path, tlsutil.MaxFileSize)
-	if err != nil {
-		return DigestInvalid
-	}
-	bundle, err := tlsutil.ParseBundle(path, data)
+	bundle, err := tlsutil.ReadBundle(path)
 	if err != nil {
 		return DigestInvalid
 	}

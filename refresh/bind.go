@@ -39,7 +39,7 @@ func (s *Store) checkKey(ctx context.Context, a *Attempt, key string) error {
 var errJustBound = errors.New("a concurrent refresh has bound the session to a key")
 
 // rejectChanged returns the error for a record whose body has changed since the check. Either a
-// concurrent refresh has bound the session, and a retry is judged by that key, or someone has
+// concurrent refresh has bound the session, and a retry is checked against that key, or someone has
 // tampered with the record.
 func (s *Store) rejectChanged(ctx context.Context, a *Attempt, v verdict) error {
 	if _, err := s.sessionFrom(ctx, a.sid, v); causeOf(err) == CauseTampered {
