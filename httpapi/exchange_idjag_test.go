@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"encoding/json"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -81,8 +82,18 @@ func TestBoundIDJAGNeedsItsKey(t *testing.T) {
 		// Signet ignores this client's proofs, and certificate_bound would not help it.
 		s.wantErrorText(s.redeem("portal", s.idJAG("portal", bound), "", own), 400, s.rejected, "needs dpop: true")
 
-		for _, claims := range []map[string]any{confirmation("jkt", ""), confirmation("jkt", []string{"a"}), {"cnf": `{"jkt":"a"}`}} {
-			s.wantErrorText(s.redeem("agent", s.idJAG("agent", claims), "read", other), 400, s.rejected, "malformed cnf")
+		for _, claims := range []map[string]any{
+			confirmation("jkt", ""),
+			confirmation("jkt", []string{"a"}),
+			confirmation("jkt", nil),
+			confirmation("jwk", map[string]string{"kty": "EC"}),
+			confirmation("x5t#S256", "a certificate"),
+			{"cnf": map[string]string{"jkt": own.Thumbprint(t), "kid": "another key"}},
+			{"cnf": map[string]string{"jkt": own.Thumbprint(t), "x5t#S256": "a certificate"}},
+			{"cnf": map[string]any{"jkt": own.Thumbprint(t), "x5t#S256": 7}},
+			{"cnf": `{"jkt":"a"}`},
+		} {
+			s.wantErrorText(s.redeem("agent", s.idJAG("agent", claims), "read", own), 400, s.rejected, "cnf")
 		}
 	})
 }
@@ -90,13 +101,24 @@ func TestBoundIDJAGNeedsItsKey(t *testing.T) {
 func TestOtherBoundTokensAcceptAnyKey(t *testing.T) {
 	t.Parallel()
 	forBothGrants(t, func(t *testing.T, s idJAGServer) {
-		for _, token := range []string{
-			s.partner.idToken("alice", 0, confirmation("jkt", "the browser's key")),
-			s.idJAG("agent", confirmation("x5t#S256", "a certificate")),
-			s.idJAG("agent", map[string]any{"cnf": map[string]any{"jkt": nil, "x5t#S256": "a certificate"}}),
-		} {
-			s.wantReadScope(s.redeem("agent", token, "read", dpoptest.NewKey(t)))
+		token := s.partner.idToken("alice", 0, confirmation("jkt", "the browser's key"))
+		s.wantReadScope(s.redeem("agent", token, "read", dpoptest.NewKey(t)))
+	})
+}
+
+func TestIDJAGRestrictions(t *testing.T) {
+	t.Parallel()
+	forBothGrants(t, func(t *testing.T, s idJAGServer) {
+		s.setClients(map[string]string{"agent": "grants: [token_exchange], users: [{issuer: okta}], scopes: [read], claims: [authorization_details]"})
+		redeem := func(claim string, value any) *httptest.ResponseRecorder {
+			return s.redeem("agent", s.idJAG("agent", map[string]any{claim: value}), "", nil)
 		}
+		s.wantReadScope(redeem("aud", []string{issuerURL}))
+		s.wantErrorText(redeem("aud", []string{issuerURL, "https://other.example.com"}), 400, s.rejected, "exactly one")
+		s.wantErrorText(redeem("scope", ""), 400, s.rejected, "names no scope")
+		s.wantErrorText(redeem("resource", []string{}), 400, s.rejected, "resource")
+		s.wantErrorText(redeem(detailsParam, json.RawMessage(readFoo)), 400, s.rejected, detailsParam)
+		wantDetails(t, redeem(detailsParam, json.RawMessage(allDetails)), allDetails, allDetails)
 	})
 }
 
@@ -112,8 +134,7 @@ func TestIDJAGGivesScopesInCommon(t *testing.T) {
 		s.wantError(redeem("read", "write"), 400, "invalid_scope")
 		s.wantError(redeem("root", "read root"), 400, "invalid_scope")
 		s.wantError(redeem("read", `read "`), 400, "invalid_scope")
-		s.wantError(redeem("", "read root"), 400, "invalid_scope")
-		s.wantError(s.redeem("agent", s.partner.idToken("alice", 0, map[string]any{"scope": "read"}), "read root", key), 400, "invalid_scope")
+		s.wantError(s.redeem("agent", s.partner.idToken("alice", 0, nil), "read root", key), 400, "invalid_scope")
 	})
 }
 

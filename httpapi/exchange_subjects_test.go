@@ -33,8 +33,6 @@ func restrictedProviderToken(s *federationServer, client string) string {
 		"client_id": client,
 		"exp":       time.Now().Add(2 * time.Minute).Unix(),
 		"scope":     "read",
-		"act":       map[string]any{"sub": "helpdesk"},
-		"may_act":   map[string]any{"sub": "another-client"},
 	}
 	maps.Copy(claims, restrictiveClaims)
 	return s.okta.idToken("alice", 0, claims)
@@ -57,16 +55,14 @@ func TestWhatSubjectTokenPassesOn(t *testing.T) {
 		client  string
 		session bool
 
-		wantScope    string
-		wantCopied   bool
 		wantRejected bool
 	}{
-		"Signet, listed":     {token: restrictedSignetToken, client: "listing", wantScope: "read", wantCopied: true},
-		"Signet, unlisted":   {token: restrictedSignetToken, client: "plain", wantScope: "read"},
-		"provider, listed":   {token: restrictedProviderToken, client: "listing", wantScope: "read write", wantCopied: true},
-		"provider, unlisted": {token: restrictedProviderToken, client: "plain", wantScope: "read write"},
-		"session, listed":    {token: restrictedProviderToken, client: "listing", session: true, wantScope: "read write"},
-		"ID-JAG, listed":     {token: restrictedIDJAG, client: "listing", wantScope: "read", wantCopied: true},
+		"Signet, listed":     {token: restrictedSignetToken, client: "listing"},
+		"Signet, unlisted":   {token: restrictedSignetToken, client: "plain", wantRejected: true},
+		"provider, listed":   {token: restrictedProviderToken, client: "listing"},
+		"provider, unlisted": {token: restrictedProviderToken, client: "plain", wantRejected: true},
+		"session, listed":    {token: restrictedProviderToken, client: "listing", session: true, wantRejected: true},
+		"ID-JAG, listed":     {token: restrictedIDJAG, client: "listing"},
 		"ID-JAG, unlisted":   {token: restrictedIDJAG, client: "plain", wantRejected: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -80,28 +76,53 @@ func TestWhatSubjectTokenPassesOn(t *testing.T) {
 			})
 			token := c.token(s, c.client)
 			form := []string{"grant_type", exchangeGrant, "subject_token", token, "subject_token_type", typePrefix + "jwt"}
-			var wantActor any = map[string]any{"sub": c.client}
 			if c.session {
 				form = append(form, "requested_token_type", typePrefix+"refresh_token")
-				wantActor = nil
 			}
 
 			w := s.post(c.client, "/oauth2/token", form...)
 
 			if c.wantRejected {
-				s.wantErrorText(w, http.StatusBadRequest, "invalid_request", "authorization_details claim would be dropped")
+				s.wantErrorText(w, http.StatusBadRequest, "invalid_request", "authorization_details claim")
 				return
 			}
 			if w.Code != http.StatusOK {
 				t.Fatalf("got status %d, want 200: %s", w.Code, w.Body)
 			}
 			got := tokenClaims(t, jsonBody(t, w)["access_token"])
-			expect.Equal[any](t, "scope", got["scope"], c.wantScope)
-			expect.Equal(t, "has authorization_details", got[detailsParam] != nil, c.wantCopied)
-			expect.Equal(t, "has groups", got["groups"] != nil, c.wantCopied)
-			expect.Equal(t, "act", got["act"], wantActor)
-			expect.Equal(t, "may_act", got["may_act"], nil)
-			expect.Equal(t, "expires with the subject token", got["exp"] == tokenClaims(t, token)["exp"], !c.session)
+			expect.Equal(t, "scope", got["scope"], "read")
+			expect.Equal(t, detailsParam, got[detailsParam], restrictiveClaims[detailsParam])
+			expect.Equal(t, "has groups", got["groups"] != nil, true)
+			expect.Equal[any](t, "act", got["act"], map[string]any{"sub": c.client})
+			expect.Equal(t, "exp", got["exp"], tokenClaims(t, token)["exp"])
 		})
+	}
+}
+
+func TestWhenProviderScopeLimitsToken(t *testing.T) {
+	t.Parallel()
+	s := newFederationServer(t)
+	s.setClients(map[string]string{"app": "grants: [token_exchange], users: [{issuer: okta}, {issuer: okta, audience: portal}], scopes: [profile, read, write]"})
+	const all = "profile read write"
+	for _, c := range []struct {
+		audience                   string
+		scope                      any
+		wantExchanged, wantAsGrant any // nil for a rejection
+	}{
+		{issuerURL, nil, all, all},
+		{issuerURL, "read", "read", "read"},
+		{issuerURL, []string{"openid", "read"}, "read", "read"},
+		{issuerURL, "openid profile signet", all, "profile"},
+		{issuerURL, "delete", all, nil},
+		{issuerURL, "", all, nil},
+		{issuerURL, 7, all, nil},
+		{"portal", "read", all, "read"},
+	} {
+		token := s.okta.idToken("alice", 0, map[string]any{"aud": c.audience, "scope": c.scope})
+		exchanged := jsonBody(t, s.exchange("app", token, false))["scope"]
+		asGrant := jsonBody(t, s.post("app", "/oauth2/token", "grant_type", jwtGrant, "assertion", token))["scope"]
+		if exchanged != c.wantExchanged || asGrant != c.wantAsGrant {
+			t.Errorf("%+v: got %v from an exchange and %v from jwt-bearer", c, exchanged, asGrant)
+		}
 	}
 }

@@ -32,7 +32,7 @@ func (l *batchLimiter) Acquire(client string) (release func(), err error) { retu
 
 type WarningLimiter = warningLimiter
 
-func (l *warningLimiter) Allow(now time.Time) bool { return l.allow("orders", "scope", now) }
+func (l *warningLimiter) Allow(now time.Time) bool { return l.allow("orders", now) }
 
 // AgeMutualTLSConn makes the connection of ctx, which comes from MutualTLSContext, older by d.
 func AgeMutualTLSConn(ctx context.Context, d time.Duration) {

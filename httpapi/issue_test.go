@@ -57,7 +57,6 @@ func TestSerializerQuirks(t *testing.T) {
 		"Jackson nulls in a refresh":       `{"subject":null,"audience":null,"ttl":null,"refresh":null,"refresh_token":"` + refreshToken + `"}`,
 		"Jackson nulls in a batch":         `{"subject":null,"refresh_token":null,"tokens":[{"subject":"user:alice","claims":null,"tokens":null}]}`,
 		"PHP's [] for empty claims":        `{"subject":"user:alice","claims":[]}`,
-		"Lua cjson's {} for an empty list": `{"subject":"user:alice","audience":{}}`,
 		"PowerShell's byte order mark":     "\ufeff" + goodJSON + "\r\n",
 	} {
 		w := httptest.NewRecorder()

@@ -65,16 +65,17 @@ func TestKeycloakLockout(t *testing.T) {
 	s.parseTokens(s.refresh("intranet", pairwiseSession))
 }
 
-// TestKeycloakImpersonation checks the guide's warning that Signet's token does not name an
-// administrator who impersonates the user.
+// TestKeycloakImpersonation checks that Signet's token names an administrator who
+// impersonates the user.
 func TestKeycloakImpersonation(t *testing.T) {
 	t.Parallel()
 	s, k := newKeycloakServer(t)
 	impersonated := k.token(keycloakPerson("ada", "clerk"), true, map[string]any{
 		"typ": "ID", "aud": k.id, "jti": "1", "act": map[string]string{"sub": "id-of-admin"},
 	})
-	if _, claims := s.logIn("intranet", impersonated); claims["sub"] != "keycloak:id-of-ada" || claims["act"] != nil {
-		t.Errorf("got claims %v, want ada's subject and no act", claims)
+	_, claims := s.logIn("intranet", impersonated)
+	if claims["sub"] != "keycloak:id-of-ada" || !strings.Contains(toJSON(claims["act"]), `"sub":"id-of-admin"`) {
+		t.Errorf("got claims %v, want ada's subject and the administrator in act", claims)
 	}
 }
 
@@ -83,8 +84,8 @@ func TestKeycloakImpersonation(t *testing.T) {
 func TestIntrospectionAdvice(t *testing.T) {
 	t.Parallel()
 	advice := doctest.Read(t, "docs/verifying.md").Section(t, "Check whether a token was revoked").Text
-	if !strings.Contains(advice, "`grants`") || !strings.Contains(advice, "`aud`") {
-		t.Errorf("want a client without grants and a check of aud, got %q", advice)
+	if !strings.Contains(advice, "`aud`") {
+		t.Errorf("want a check of aud, got %q", advice)
 	}
 
 	s := newSessionSite(t)

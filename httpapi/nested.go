@@ -3,18 +3,14 @@ package httpapi
 import (
 	"net/url"
 	"strings"
-	"sync"
-	"time"
+
+	"signet/issuer"
 )
 
-// checkNestedParams looks for names such as scope[], audience[0] and
-// authorization_details[0][type], under which axios and qs send the elements of an array. It
-// reports whether one of them belongs to authorization_details.
-//
-// Signet ignores the others, because RFC 6749 section 3.2 requires that for unknown parameters
-// and existing callers rely on it. It logs a warning, because the token then has the default
-// scope or audience, which may be more than the caller wanted.
-func (s *Server) checkNestedParams(c *call, params url.Values) (details bool) {
+// checkNestedParams rejects names such as scope[], audience[0] and authorization_details[0][type],
+// under which axios and qs send the elements of an array. RFC 6749 section 3.2 would have them
+// ignored, but the token would then have the defaults, which may be more than the caller wanted.
+func checkNestedParams(params url.Values) error {
 	for name := range params {
 		end := strings.IndexAny(name, "[.") // both libraries can also write scope.0
 		if end < 0 {
@@ -22,35 +18,13 @@ func (s *Server) checkNestedParams(c *call, params url.Values) (details bool) {
 		}
 
 		switch base := name[:end]; base {
+		case "scope":
+			return issuer.Reject(issuer.InvalidScope, "scope must be one space-separated string, not parameters such as scope[] or scope[0]")
+		case "audience", "resource":
+			return issuer.Reject(issuer.InvalidTarget, "repeat the parameter %[1]s for each value, instead of sending parameters such as %[1]s[] or %[1]s[0]", base)
 		case "authorization_details":
-			details = true
-		case "scope", "audience", "resource":
-			if s.nestedWarned.allow(c.caller.ID, base, time.Now()) {
-				s.cfg.Logger.WarnContext(c.ctx, "ignoring a parameter that is sent as an array; the token may have the default scope or audience instead",
-					"client_id", c.caller.ID, "parameter", sanitizeClientID(name),
-					"remedy", "send scope as one space-separated string, and repeat audience or resource without brackets")
-			}
+			return issuer.Reject(issuer.InvalidDetails, "authorization_details must be one parameter that holds a JSON array, not parameters such as authorization_details[0][type]; in JavaScript, encode the array with JSON.stringify")
 		}
 	}
-	return details
-}
-
-// A warningLimiter allows one warning per hour for each client and parameter. It is safe for
-// concurrent use.
-type warningLimiter struct {
-	mu   sync.Mutex
-	last map[[2]string]time.Time
-}
-
-func (l *warningLimiter) allow(clientID, param string, now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if last, ok := l.last[[2]string{clientID, param}]; ok && now.Sub(last) < time.Hour {
-		return false
-	}
-	if l.last == nil {
-		l.last = map[[2]string]time.Time{}
-	}
-	l.last[[2]string{clientID, strings.Clone(param)}] = now // do not retain the whole request body
-	return true
+	return nil
 }

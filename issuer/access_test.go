@@ -147,7 +147,7 @@ func (h *harness) obtain(grant clients.Grant, audience, scope string, sessions [
 		response, err := h.Token(ctx, caller, grant, r)
 		check(response, err)
 		// An ID-JAG is accepted only once, so each needs its own digest.
-		r.User.Digest, r.User.Grant = audience+" "+scope, &assertion.UserGrant{Scope: scope, Resources: r.Audience}
+		r.User.Digest, r.User.Scope, r.User.Grant = audience+" "+scope, scope, &assertion.UserGrant{Resources: r.Audience}
 		if _, grantErr := h.Token(ctx, caller, grant, r); (grantErr == nil) != (err == nil) {
 			h.t.Fatalf("audience %s, scope %q: got %v for an ID-JAG, but %v for an ID token", audience, scope, grantErr, err)
 		}

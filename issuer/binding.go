@@ -2,6 +2,7 @@ package issuer
 
 import (
 	"signet/clients"
+	"signet/clients/assertion"
 	"signet/signer"
 )
 
@@ -38,9 +39,18 @@ func bindsTokens(client *clients.Client) bool { return client.DPoP || client.Cer
 // such an exchange would let an attacker use a stolen token without its key.
 var errBindingLost = Reject(InvalidRequest, "the subject token is bound to a key or a certificate, so only a client with dpop: true or certificate_bound: true may exchange it")
 
-// errGrantKey rejects a bound ID-JAG that comes without a proof by its key. Other bound tokens
-// need none, because the client that exchanges one is usually its recipient and lacks the key.
-var errGrantKey = Reject(InvalidRequest, "the ID-JAG is bound to a key, so the client needs dpop: true and must send a DPoP proof by the key in cnf.jkt")
+// checkGrantHolder rejects a bound ID-JAG that comes without its key or certificate. Other bound
+// tokens need neither, because the client that exchanges one is usually its recipient and lacks them.
+func checkGrantHolder(caller *Caller, grant *assertion.UserGrant) *Error {
+	switch {
+	case grant == nil:
+	case grant.BoundKey != "" && grant.BoundKey != caller.BoundKey:
+		return Reject(InvalidRequest, "the ID-JAG is bound to a key, so the client needs dpop: true and must send a DPoP proof by the key in cnf.jkt")
+	case grant.BoundCertificate != "" && (caller.Certificate == nil || caller.Certificate.Thumbprint != grant.BoundCertificate):
+		return Reject(InvalidRequest, "the ID-JAG is bound to a certificate, so the client needs certificate_bound: true and must authenticate with the certificate in cnf.x5t#S256")
+	}
+	return nil
+}
 
 // enforcesBinding reports whether the client is known to enforce the kind of binding
 // that the token has. It always returns true for an unbound token.

@@ -21,7 +21,7 @@ func (i *Issuer) clientCredentials(ctx context.Context, caller *Caller, r TokenR
 		maps.Copy(claims.Custom, caller.OwnClaims)
 	}
 	d := i.newDraft(caller, clients.GrantClientCredentials, claims)
-	if err := d.narrowDetails(&r); err != nil {
+	if err := d.narrowDetails(r.Details); err != nil {
 		return nil, err
 	}
 	d.setIssuedAt(i.cfg.Now())

@@ -6,34 +6,51 @@ import (
 	"maps"
 	"slices"
 
+	"signet/clients"
 	"signet/internal/jws"
 	"signet/internal/strictjson"
 )
 
 const detailsClaim = "authorization_details"
 
+// hasDetails reports whether the claims restrict a token with authorization_details. An empty array
+// does, because it grants nothing.
+func hasDetails(claims map[string]json.RawMessage) bool {
+	return claims[detailsClaim] != nil && string(claims[detailsClaim]) != "null"
+}
+
+// inheritedClaims returns those of a subject token's claims that the client's policy allows. It
+// fails rather than drop authorization_details, without which an API might allow everything.
+func inheritedClaims(client *clients.Client, all map[string]json.RawMessage) (map[string]json.RawMessage, *Error) {
+	allowed := maps.Clone(all)
+	maps.DeleteFunc(allowed, func(name string, _ json.RawMessage) bool { return !client.AllowsClaim(name) })
+	if hasDetails(all) && !hasDetails(allowed) {
+		return nil, Reject(InvalidRequest, "the authorization_details claim would be dropped from the issued token; a Signet operator can add it to the client's claims setting")
+	}
+	return allowed, nil
+}
+
 // narrowDetails reduces the token's authorization_details claim to the elements listed in
-// the request parameter of the same name (RFC 9396 section 6). If the token has no such
-// claim, the parameter is ignored. Denials are always kept; see [isDenial].
+// the request parameter of the same name (RFC 9396 section 6), if there is one. Denials are
+// always kept; see [isDenial].
 //
 // Elements are compared as whole JSON values, because only the API that defines an element
 // type can determine whether one element implies another (section 6.1).
-func (d *draft) narrowDetails(r *TokenRequest) error {
-	claim, ok := d.claims.Custom[detailsClaim]
-	if ok && r.NestedDetails {
-		return Reject(InvalidDetails, "authorization_details must be one parameter that holds a JSON array, not parameters such as authorization_details[0][type]; in JavaScript, encode the array with JSON.stringify")
-	}
-	if !ok || len(r.Details) == 0 {
+func (d *draft) narrowDetails(requested string) error {
+	if requested == "" {
 		return nil
 	}
+	if !hasDetails(d.claims.Custom) {
+		return Reject(InvalidDetails, "this token would have no authorization_details claim, so the parameter of that name cannot restrict it; the claim comes from the client's own_claims setting or from the subject token")
+	}
 
-	wanted := parseDetails([]byte(r.Details[0]))
-	if len(r.Details) > 1 || len(wanted) == 0 {
+	wanted := parseDetails([]byte(requested))
+	if len(wanted) == 0 {
 		return Reject(InvalidDetails, "authorization_details must be a single non-empty JSON array; omit it to receive everything that was granted")
 	}
 
 	granted := map[string]json.RawMessage{}
-	for _, element := range parseDetails(claim) {
+	for _, element := range parseDetails(d.claims.Custom[detailsClaim]) {
 		granted[canonicalJSON(element)] = element
 		if isDenial(element) {
 			wanted = append(wanted, element)

@@ -58,7 +58,7 @@ func everyGrant(h *harness, audiences []any, scopes ...string) map[string]grantF
 		"federated session":  federated(func(r *issuer.TokenRequest) { r.WithRefreshToken = true }),
 		"bare ID-JAG":        federated(func(r *issuer.TokenRequest) { r.User.Grant = &assertion.UserGrant{} }),
 		"ID-JAG": federated(func(r *issuer.TokenRequest) {
-			r.User.Grant, r.Audience = &assertion.UserGrant{Scope: everyScope, Resources: r.Audience}, nil
+			r.User.Scope, r.User.Grant, r.Audience = everyScope, &assertion.UserGrant{Resources: r.Audience}, nil
 		}),
 		"issue": func(audience []string, scope string) (*issuer.Response, error) {
 			return h.Issue(ctx, caller, issuer.IssueRequest{Subject: "user:alice", Audience: audience, Scope: scope})

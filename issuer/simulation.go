@@ -26,6 +26,7 @@ func SimulateExchange(ctx context.Context, registry *clients.Registry, client *c
 	caller := Caller{Client: client, BoundKey: "any", Certificate: &clients.Certificate{NotAfter: user.Expiry}}
 	if user.Grant != nil {
 		caller.BoundKey = cmp.Or(user.Grant.BoundKey, caller.BoundKey)
+		caller.Certificate.Thumbprint = user.Grant.BoundCertificate
 	}
 
 	backend := &simulatedBackend{}

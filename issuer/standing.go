@@ -1,7 +1,6 @@
 package issuer
 
 import (
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -25,7 +24,9 @@ var errClientUnclear = &Error{
 // checkClients returns [ErrInactive] if an access token's client, or one that exchanged the token
 // earlier, is disabled or removed.
 func (i *Issuer) checkClients(claims *signer.Claims) (err error) {
-	for _, id := range append(priorActors(claims.Actor), claims.ClientID) {
+	chain := actorNames(claims.Actor, false)
+	prior := chain[min(1, len(chain)):] // the first actor is the token's own client
+	for _, id := range append(prior, claims.ClientID) {
 		switch i.cfg.Clients.Standing(id) {
 		case clients.Active:
 		case clients.Unclear:
@@ -39,18 +40,6 @@ func (i *Issuer) checkClients(claims *signer.Claims) (err error) {
 		}
 	}
 	return err
-}
-
-// priorActors returns the clients in an act claim, except for the token's own.
-func priorActors(act json.RawMessage) (ids []string) {
-	var current actor
-	if act == nil || json.Unmarshal(act, &current) != nil { // Signet signs no malformed claim
-		return nil
-	}
-	for a := current.Prior; a != nil; a = a.Prior {
-		ids = append(ids, a.Subject)
-	}
-	return ids
 }
 
 // allowsUser reports whether client's entry still allows what started s. If that depends on an
@@ -71,6 +60,12 @@ func allowsUser(registry *clients.Registry, client *clients.Client, s *refresh.S
 	return allowed, nil
 }
 
+// forbidsDetails reports whether each refresh of s needs authorization_details, which client may no
+// longer send.
+func forbidsDetails(client *clients.Client, s *refresh.Session) bool {
+	return s.HasDetails && (!client.Allows(clients.GrantIssue) || !client.AllowsClaim(detailsClaim))
+}
+
 // suspension returns the cause for which client's entry rejects every refresh of s, whatever its
 // parameters and its time, or "" if there is none. Its error is that of allowsUser.
 func suspension(registry *clients.Registry, client *clients.Client, s *refresh.Session) (refresh.Cause, error) {
@@ -86,7 +81,7 @@ func suspension(registry *clients.Registry, client *clients.Client, s *refresh.S
 		return refresh.CauseSubject, nil
 	case forbidsAllAudiences(client, s.Audience):
 		return refresh.CauseAudience, nil
-	case !slices.ContainsFunc(client.CanonicalAudiences(s.Audience), keepsScope):
+	case !slices.ContainsFunc(client.CanonicalAudiences(s.Audience), keepsScope), forbidsDetails(client, s):
 		return refresh.CauseScope, nil
 	}
 	return "", nil

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Replaces a name with an alias in the sub and from_subject fields of issuance records, and in a
-# command's --subject flag. It edits plain and compressed files in place, and needs jq.
+# Replaces a name with an alias in the sub, from_subject and from_actors fields of issuance records,
+# and in a command's --subject flag. It edits plain and compressed files in place, and needs jq.
 #
 #   sh erase.sh user:bob erased:1042 records/*
 #
@@ -21,7 +21,7 @@ for file in "$@"; do
   jq -Rr --arg name "$name" --arg alias "$alias" '
     def erase: if . == $name then $alias elif . == "--subject=" + $name then "--subject=" + $alias else . end;
     (fromjson? | objects | . as $old
-      | with_entries(if .key | IN("sub", "from_subject", "flags") then .value |= walk(erase) else . end)
+      | with_entries(if .key | IN("sub", "from_subject", "from_actors", "flags") then .value |= walk(erase) else . end)
       | select(. != $old) | tojson) // .' "$work/old" > "$work/new"
   grep -FH --label="$file" -- "$name" < "$work/new" || true
   cmp -s "$work/old" "$work/new" && continue
