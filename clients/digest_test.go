@@ -76,6 +76,8 @@ func TestDigestsFollowContents(t *testing.T) {
 		"secret":               {"clients.yaml", edit(clients.Hash("old"), clients.Hash("new")), "secret"},
 		"secret's expiry":      {"clients.yaml", edit("2100", "2099"), "secret"},
 		"disabled":             {"clients.yaml", edit("id: key,", "id: key, enabled: false,"), "key"},
+		"default of aud":       {"clients.yaml", edit("key.pem}", "key.pem, audience: issuer}"), ""},
+		"endpoint as aud":      {"clients.yaml", edit("key.pem}", "key.pem, audience: any}"), "key"},
 		"rule":                 {"clients.yaml", edit("subject: pod", "subject: job"), "workload"},
 		"issuer":               {"clients.yaml", edit("/keys", "/next"), "workload"},
 		"renamed":              {"clients.yaml", edit("id: key,", "id: other,"), "key other"},
@@ -144,7 +146,7 @@ func TestDigestIsStable(t *testing.T) {
 
 	expect.Equal(t, "settings", got, map[string]string{
 		"certificate": "pEGUr0d7wfw9",
-		"key":         "lHlVV4o6UOdx",
+		"key":         "UPiUX_FS0p3i",
 		"portal":      "YhsmcdemqiD8",
 		"secret":      "6wloJJ6ebAku",
 		"workload":    "z6U6pfznrnkH",

@@ -48,6 +48,18 @@ clients:
 	}
 }
 
+// The expected fingerprints come from release 0.21.0, whose default was `audience: any`. A
+// fingerprint stands for what the entry allows, so only that of the default has changed.
+func TestFingerprintFollowsAssertionAudience(t *testing.T) {
+	t.Parallel()
+	const issuerOnly, endpointToo uint32 = 0xd5395634, 0x7cc11b24
+	for setting, want := range map[string]uint32{"": issuerOnly, ", audience: issuer": issuerOnly, ", audience: any": endpointToo} {
+		if got := fingerprint(t, `clients: [{id: billing, keys: {url: "https://billing.example.com/keys"`+setting+"}}]\n"); got != want {
+			t.Errorf("keys with %q: got fingerprint %#x, want %#x", setting, got, want)
+		}
+	}
+}
+
 func fingerprint(t *testing.T, text string) uint32 {
 	t.Helper()
 	cfg := newConfig(t, text)

@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -122,13 +123,19 @@ func TestDocumentedPrivateKeyClient(t *testing.T) {
 	otherKey, _ := newSigningKey(t)
 	testutil.WriteIn(t, filepath.Dir(s.clientsPath), "billing.pub.pem", pemtest.Public(t, registered.Public()))
 	s.loadExamples(t, doctest.Read(t, "docs/getting-tokens.md").BlockWith(t, "- id: billing"))
-	requestWith := func(key jose.Signer) *httptest.ResponseRecorder {
+	requestWith := func(key jose.Signer, audience string) *httptest.ResponseRecorder {
 		workload := &identityProvider{t: t, url: "billing", signer: key}
-		return s.postAssertion("jwt-bearer", workload.workloadToken(map[string]any{"sub": "billing", "iat": time.Now().Unix()}), "")
+		return s.postAssertion("jwt-bearer", workload.workloadToken(map[string]any{"sub": "billing", "aud": audience, "iat": time.Now().Unix()}), "")
 	}
 
-	wantClaims(t, requestWith(registeredKey), map[string]any{"sub": "billing"})
-	s.wantError(requestWith(otherKey), http.StatusUnauthorized, "invalid_client")
+	wantClaims(t, requestWith(registeredKey, issuerURL), map[string]any{"sub": "billing"})
+	s.wantError(requestWith(otherKey, issuerURL), http.StatusUnauthorized, "invalid_client")
+
+	s.wantError(requestWith(registeredKey, tokenEndpoint), http.StatusUnauthorized, "invalid_client")
+	lines := s.accessLog()
+	if logged := fmt.Sprint(lines[len(lines)-1]["error"]); !strings.Contains(logged, "`keys: {file: PATH, audience: any}`") {
+		t.Errorf("logged %q, want the setting that allows the token endpoint", logged)
+	}
 }
 
 func TestDocumentedJWTProfileNeedsPermission(t *testing.T) {

@@ -4,7 +4,7 @@ issuers:
   - {name: discovery, issuer: "https://discovery.example.com", audience: signet, jwks: {ca_cert: ca.pem}}
   - {name: url, issuer: "https://url.example.com", jwks: {url: "https://url.example.com/keys", ca_cert: ca.pem, token_file: token}}
   - {name: file, issuer: "https://file.example.com", jwks: {file: keys.pem}}
-  - {name: inline, issuer: "https://inline.example.com", jwks: {kty: OKP, crv: Ed25519, x: iojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w}}
+  - {name: inline, issuer: "https://inline.example.com", jwks: {kty: OKP, crv: Ed25519, x: iojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w, audience: any}}
 clients:
   - id: login
     secrets: ["sha256:dpLDrTVAu4A8Ags67mbNiIcSMjTqDG5xQ8Ct1z_0Me0", "sha256:P8TM_nRYcOLA2Z9x8w_wZWyN7dQcwdfT03aw2-aF4vM"]
@@ -33,7 +33,7 @@ clients:
     introspect: true
     sessions: own
   - id: portal
-    keys: {url: "https://portal.example.com/keys", ca_cert: ca.pem, token_file: token}
+    keys: {url: "https://portal.example.com/keys", ca_cert: ca.pem, token_file: token, audience: any}
     users:
       - {issuer: discovery}
       - {issuer: url, audience: portal, subject: "staff:{email}", claims: {hd: example.com, realm: {role: clerk}}}
@@ -41,7 +41,7 @@ clients:
     audiences: [api]
     grace: 0s
   - id: orders
-    keys: {kty: OKP, crv: Ed25519, x: iojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w}
+    keys: {kty: OKP, crv: Ed25519, x: iojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w, audience: any}
     certificates: [{ca_cert: ca.pem, dns: orders.example.com}, {ca_cert: ca.pem, uri: "spiffe://example.com/orders"}]
     certificate_bound: true
     grants: [client_credentials]

@@ -102,7 +102,7 @@ var linesAfterReplica = []scriptLine{
 }
 
 // notedClients are valid and have no warnings, but invite advice.
-const notedClients = `  - {id: billing, grants: [client_credentials], audiences: [api], keys: {file: platform.json}}
+const notedClients = `  - {id: billing, grants: [client_credentials], audiences: [api], keys: {file: platform.json, audience: any}}
   - {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: idp, audience: portal, subject: "idp:{email}"}]}
 issuers:
   - {name: idp, issuer: "https://idp.example.com", jwks: {file: platform.json}}

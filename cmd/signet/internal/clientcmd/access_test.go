@@ -114,7 +114,7 @@ func TestAccess(t *testing.T) {
 		"--audience https://pay/":        {"orders sha256:ype itself https://pay read write -\n"},
 		"--audience store":               {`deploy workload of ci (project_id="1", ref_path="main"), workload of cluster (sub="job") itself as bot store - -`},
 		"--client orders":                {"default_audience https://pay\ndefault_scope read write\n", "file shop.yaml:2\n", "secrets sha256:ype\n", "ttl 5m\n", "ring signet-es256 (ES256)\n", "binding DPoP\n"},
-		"--client login":                 {"absolute 720h\nidle 168h\ngrace 30s\n", "keys.audience the token endpoint"},
+		"--client login":                 {"absolute 720h\nidle 168h\ngrace 30s\n", "keys.audience the issuer URL\n"},
 		"--client portal":                {"typ at+jwt\nabsolute 12h for federated users\nidle", "keys from discovery (not read), CA ", "(unusable without listen.mtls); CA "},
 		"--client deploy":                {`sub="job" from https://k8s; aud https://tokens.example.com; keys at https://k8s/keys (not read), token_file ../token (not read), ca_cert /no/such/ca.pem (not read)`},
 		"--audience pay":                 {`no client can obtain a token for "pay"`},
