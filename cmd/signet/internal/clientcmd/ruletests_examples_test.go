@@ -67,6 +67,7 @@ func workloadExamples(t *testing.T) map[string]ruleExample {
 		"service account": pod,
 		"GitHub Actions":  github,
 		"GitLab":          gitlab,
+		"AWS":             blockExample(t, guide, "{name: aws,", shippedTests+"aws-role.yaml"),
 		"GitLab's tags": spanExample(t, guide, "ref_path: ", shippedTests+"gitlab-release.yaml").
 			in(doctest.Replace(t, guide, gitlab.clients, "claims: {", "claims: {%s, ")),
 		"wildcards": blockExample(t, guide, "- id: release", shippedTests+"github-release.yaml", shippedTests+"kubernetes-previews.yaml").
