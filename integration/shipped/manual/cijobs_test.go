@@ -2,6 +2,7 @@ package manual
 
 import (
 	"crypto/ecdsa"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -58,11 +59,33 @@ func TestGitLabCI(t *testing.T) {
 	}))
 }
 
+// TestAWSRole runs the token request from docs/getting-tokens.md. A shell function stands in
+// for the AWS CLI, and prints a token only if it is given Signet's issuer URL as the audience.
+func TestAWSRole(t *testing.T) {
+	t.Parallel()
+	const fakeCLI = `aws() { case " $* " in *" --audience $AUDIENCE "*) echo "$STS_TOKEN" ;; esac; }` + "\n"
+	job := newCIJob(t, "AWS IAM roles", "https://a1b2c3d4-5678-90ab-cdef-111122223333.tokens.sts.global.api.aws", "")
+	token := job.idToken(t, map[string]any{
+		"aud": job.signet.URL, "sub": "arn:aws:iam::123456789012:role/reports",
+		"https://sts.amazonaws.com/": map[string]any{"aws_account": "123456789012", "source_region": "us-east-1"},
+	})
+
+	out := RunShell(t, t.TempDir(), fakeCLI+job.definition, "AUDIENCE="+job.signet.URL, "STS_TOKEN="+token)
+
+	var response struct {
+		AccessToken string `json:"access_token"`
+	}
+	if err := json.Unmarshal([]byte(out), &response); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	expect.Equal[any](t, "sub", harness.Claims(t, response.AccessToken)["sub"], "reports")
+}
+
 // A ciJob is a CI job from docs/getting-tokens.md, together with a Signet replica that
 // trusts the job's CI platform.
 type ciJob struct {
 	signet     *harness.Signet
-	definition string // the job's YAML
+	definition string // the job's YAML or script
 	platform   string // iss claim of the platform's ID tokens
 	key        *ecdsa.PrivateKey
 }
