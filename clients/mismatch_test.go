@@ -39,3 +39,26 @@ clients:
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestMismatchTellsSimilarValuesApart(t *testing.T) {
+	t.Parallel()
+	const accent = " (character 2 is U+0075 'u', not U+00FC 'ü')"
+	const pattern = ", where * is one or more characters other than :, / and *"
+	long := strings.Repeat("x", 300)
+	for name, c := range map[string]struct{ rule, claim, wantSuffix string }{
+		"other word":             {"Süd", `"Nord"`, `is "Nord", want "Süd"`},
+		"decomposed accent":      {"Süd", `"Su\u0308d"`, accent},
+		"in an array":            {"Süd", `["a", "Su\u0308d"]`, accent},
+		"before a wildcard":      {"Süd-*", `"Su\u0308d-1"`, accent},
+		"in place of a wildcard": {"a-*", `"a-ü:1"`, pattern},
+		"truncated":              {long + "a", `"` + long + `b"`, " (character 301 is U+0062 'b', not U+0061 'a')"},
+		"number for a pattern":   {"1*", "17", `is "17" (not a string), want a string that matches "1*"` + pattern},
+	} {
+		r := mustOpen(t, `issuers: [{name: ci, issuer: "https://ci"}]
+clients: [{id: a, assertions: [{issuer: ci, claims: {env: "`+c.rule+`"}}]}]`)
+		got := r.FindMismatch(r.Issuers("https://ci"), parseClaims(t, `{"env": `+c.claim+`}`), "").Reason
+		if !strings.HasSuffix(got, c.wantSuffix) {
+			t.Errorf("%s: got %s, want it to end in %s", name, got, c.wantSuffix)
+		}
+	}
+}

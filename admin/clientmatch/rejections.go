@@ -11,6 +11,7 @@ import (
 	"signet/clients/assertion"
 	"signet/internal/cause"
 	"signet/internal/jws"
+	"signet/internal/logsafe"
 	"signet/internal/strictjson"
 )
 
@@ -43,13 +44,23 @@ func (t *trial) workloadRejection(client string, err error) Rejection {
 		// The log blames the request's client_id, but here there is no request.
 		r.Reason = "none of its `assertions` rules names an issuer that has the token's iss, aud and signing keys"
 	case rejected.Mismatch.Reason != "":
-		r.Client, r.Reason = Optional(cmp.Or(client, rejected.Mismatch.ClientID)), excerpt(rejected.Mismatch.Reason)
+		r.Client, r.Reason = Optional(cmp.Or(client, rejected.Mismatch.ClientID)), logsafe.Text(rejected.Mismatch.Reason)
 	case hasOtherAudience(r):
 		aud := json.RawMessage("[]")
 		jws.Decode(t.token.Claims, map[string]any{"aud": &aud})
-		r.Reason = excerpt(fmt.Sprintf("%s, got %.200s", rejected.Reason, strictjson.Compact(aud)))
+		r.Reason = excerpt(fmt.Sprintf("%s, got %.200s", rejected.Reason, strictjson.Compact(aud))) + t.audienceDifference()
 	}
 	return r
+}
+
+// audienceDifference compares the token's audiences with those that its issuers require.
+func (t *trial) audienceDifference() string {
+	var want []string
+	for _, issuer := range t.registry.Issuers(t.iss) {
+		want = append(want, cmp.Or(issuer.Audience, t.issuerURL))
+	}
+	_, got := assertion.UserClaims(t.token)
+	return logsafe.ListDifference(got, want)
 }
 
 func asValidationError(err error) *assertion.ValidationError {

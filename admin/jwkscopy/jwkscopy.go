@@ -17,6 +17,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"signet/internal/logsafe"
 	"signet/internal/regularfile"
 	"signet/signer"
 	"signet/vaultkeys"
@@ -168,7 +169,7 @@ func readMirror(dir, issuer string) (previous Documents, err error) {
 		return previous, fmt.Errorf("cannot check whether %s belongs to another issuer, so nothing was written: %w", dir, cause)
 	}
 	if previous.Issuer != issuer && !isNew {
-		return previous, fmt.Errorf("%s contains documents for the issuer %q, not %q; %w", dir, previous.Issuer, issuer, ErrOtherIssuer)
+		return previous, fmt.Errorf("%s contains documents for the issuer %q, not %q%s; %w", dir, previous.Issuer, issuer, logsafe.Difference(previous.Issuer, issuer), ErrOtherIssuer)
 	}
 	return previous, nil
 }

@@ -324,6 +324,9 @@ func TestListOneRing(t *testing.T) {
 	if _, err := f.operator().List(t.Context(), "c"); !errors.Is(err, keyadmin.ErrInvalidArgument) {
 		t.Errorf("unknown ring: got %v, want ErrInvalidArgument", err)
 	}
+	if _, err := f.operator().List(t.Context(), "\u0430"); err == nil || !strings.Contains(err.Error(), "U+0430") {
+		t.Errorf("lookalike ring: got %v, want an error that names U+0430", err)
+	}
 	f.vault.DeleteKey("a")
 	listing, err = f.operator().List(t.Context(), "")
 	if err == nil || !strings.Contains(err.Error(), `ring "a"`) {

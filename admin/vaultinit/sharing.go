@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"signet/admin/secretid"
+	"signet/internal/logsafe"
 	"signet/internal/textfile"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
@@ -34,10 +35,10 @@ func (p *planner) checkSharing(ctx context.Context) error {
 				continue
 			}
 			if info.Issuer() != p.cfg.IssuerURL {
-				return fmt.Errorf("a deployment named %s already exists in Vault with the issuer %q, not %q (according to the metadata of the SecretID with accessor %s in role %s). "+
+				return fmt.Errorf("a deployment named %s already exists in Vault with the issuer %q, not %q%s (according to the metadata of the SecretID with accessor %s in role %s). "+
 					"To set up a separate service, rerun this command with --name NAME. "+
 					"To add a host to that deployment, run `signet init --for replica` on one of its hosts",
-					p.cfg.Name, info.Issuer(), p.cfg.IssuerURL, info.Accessor, id.Policy)
+					p.cfg.Name, info.Issuer(), p.cfg.IssuerURL, logsafe.Difference(info.Issuer(), p.cfg.IssuerURL), info.Accessor, id.Policy)
 			}
 			foundOther = true
 		}

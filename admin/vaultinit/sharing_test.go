@@ -39,6 +39,7 @@ func TestJoiningExistingDeployment(t *testing.T) {
 		"different issuer":                    {recorded: []string{firstIssuer}, role: issuerRole, wantErr: conflict},
 		"different issuer in keeper SecretID": {recorded: []string{firstIssuer}, role: "auth/approle/role/signet-keeper", wantErr: conflict},
 		"one of several issuers differs":      {recorded: []string{secondIssuer, "", firstIssuer}, role: issuerRole, wantErr: conflict},
+		"lookalike issuer":                    {recorded: []string{"https://s\u0435cond.example.com"}, role: issuerRole, wantErr: "(character 10 is U+0435"},
 		"same issuer":                         {recorded: []string{"", secondIssuer}, role: issuerRole, wantWarn: "It has the same issuer"},
 		"no issuer recorded":                  {recorded: []string{""}, role: issuerRole, wantWarn: "Its issuer URL is unknown"},
 		"no SecretIDs":                        {wantWarn: "Its issuer URL is unknown"},

@@ -159,11 +159,12 @@ func TestTraceScreenHidesNothingUnusual(t *testing.T) {
 		report trace.Report
 		want   string
 	}{
-		"altered claim":  {trace.Report{Verdict: trace.ClaimsMismatch, Claims: []trace.Claim{altered}}, "The token has subject user:admin, but its record has user:alice"},
-		"warning":        {trace.Report{Notes: finding.Notes{{Text: "signed twice", NeedsAction: true}}}, pointer},
-		"bypass":         {trace.Report{Bypasses: []trace.Bypass{{}}}, pointer},
-		"outside Signet": {trace.Report{Signatures: []trace.Signature{outside}}, "NOT for Signet: no policy"},
-		"not issued":     {trace.Report{Records: []*trace.Record{{BatchOutcome: audit.OutcomeDiscarded}}}, "with the outcome discarded"},
+		"altered claim":   {trace.Report{Verdict: trace.ClaimsMismatch, Claims: []trace.Claim{altered}}, "The token has subject user:admin, but its record has user:alice"},
+		"lookalike claim": {trace.Report{Verdict: trace.ClaimsMismatch, Claims: []trace.Claim{{Name: "subject", Token: "\u0430", Record: "a"}}}, "U+0430"},
+		"warning":         {trace.Report{Notes: finding.Notes{{Text: "signed twice", NeedsAction: true}}}, pointer},
+		"bypass":          {trace.Report{Bypasses: []trace.Bypass{{}}}, pointer},
+		"outside Signet":  {trace.Report{Signatures: []trace.Signature{outside}}, "NOT for Signet: no policy"},
+		"not issued":      {trace.Report{Records: []*trace.Record{{BatchOutcome: audit.OutcomeDiscarded}}}, "with the outcome discarded"},
 		"a planted record": {
 			trace.Report{Verdict: trace.Unrecorded, Signatures: []trace.Signature{outside}, Claims: []trace.Claim{altered}},
 			"user:admin",
