@@ -25,6 +25,16 @@ func (p *parser) audiences(m *strictyaml.Map, own map[string][]string) []string 
 	return p.checkList(names, checkAudience)
 }
 
+// externalAudience reads the aud claim that an external issuer's tokens must have. The issuer
+// chooses its form, so [checkAudience] would be too strict.
+func externalAudience(m *strictyaml.Map) string {
+	audience := m.String("audience", "")
+	if problem, remedy := strictyaml.CheckName(audience); problem != "" {
+		m.Reject("audience", strictyaml.Quote(audience)+" "+problem, remedy)
+	}
+	return audience
+}
+
 // checkAudienceScopes applies the rules for an entry in which an audience has its own scopes.
 func (p *parser) checkAudienceScopes(m *strictyaml.Map, c *Client) {
 	if !c.HasAudienceScopes() {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-jose/go-jose/v4/jwt"
+
 	"signet/internal/strictyaml"
 	"signet/internal/transitname"
 	"signet/signer"
@@ -60,8 +62,6 @@ func (l *loader) jwt(m *strictyaml.Map) signer.Profile {
 
 	p.KID, p.Header = jwtHeader(m.Map("header"))
 	p.Claims = jwtClaims(m, l.cfg.Issuer)
-	l.cfg.changedNumbers = append(l.cfg.changedNumbers, m.Map("header").ChangedNumbers()...)
-	l.cfg.changedNumbers = append(l.cfg.changedNumbers, m.Map("claims").ChangedNumbers()...)
 	const maxSize = 4 << 10 // bytes
 	if len(p.Header)+len(p.Claims) > maxSize {
 		m.Reject("claims", "the claims and the header together exceed 4 KiB", "include only what the third party requires")
@@ -120,6 +120,16 @@ func jwtClaims(m *strictyaml.Map, issuer string) string {
 	ownIssuer := strings.TrimRight(iss, "/") == strings.TrimRight(issuer, "/")
 	if iss != "" && ownIssuer {
 		m.Map("claims").Reject("iss", "is Signet's own issuer, which is reserved for tokens signed by the key rings", "use the identifier that the third party assigned to the client")
+	}
+
+	for _, claim := range []string{"aud", "scope"} {
+		var names jwt.Audience                     // a string, or a list of strings
+		_ = json.Unmarshal(members[claim], &names) // the third party may accept other types
+		for _, name := range names {
+			if problem, remedy := strictyaml.CheckName(name); problem != "" {
+				m.Map("claims").Reject(claim, problem, remedy)
+			}
+		}
 	}
 	return marshalObject(members)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 
 	"signet/testutil"
@@ -48,5 +49,15 @@ func TestDefaultJWTPassesWithAnyClients(t *testing.T) {
 
 			expect.Equal(t, "status", resp.StatusCode, http.StatusNoContent)
 		})
+	}
+}
+
+func TestOwnClaimsKeepTheirDigits(t *testing.T) {
+	t.Parallel()
+	const want = `"own_claims":{"n":[9007199254740993,0.0000001]}`
+	s := settings{rings: []ring{{name: "a"}}}
+	got, err := s.withIDsAsSecrets("clients.yaml", []byte(`clients: [{id: app, `+want+`}]`), "")
+	if err != nil || !strings.Contains(got, want) {
+		t.Errorf("got %s and %v, want %s", got, err, want)
 	}
 }

@@ -239,35 +239,6 @@ func TestServeCheck(t *testing.T) {
 	}
 }
 
-// The YAML parser converts some numbers. For example, it reads an ID with leading zeros as
-// octal. A conversion causes only a warning, because an existing installation might rely on
-// the converted value.
-func TestCheckWarnsAboutConvertedNumbers(t *testing.T) {
-	t.Parallel()
-	for claims, wantWarning := range map[string]string{
-		"claims: {iss: 0012345}":                                 "claims.iss: YAML parses the number 0012345 as 5349, which is the value the JWT will contain; quote it, or use 5349 if that is what you mean\n",
-		"claims: {iss: a, ids: [7, {id: 0x1F}]}":                 "claims.ids: YAML parses the number 0x1F as 31,",
-		"header: {ver: 1_000}, claims: {iss: a}":                 "header.ver: YAML parses the number 1_000 as 1000,",
-		"claims: {iss: 12345, sub: \"0012345\", n: -17, r: 1.5}": "", // no warning
-	} {
-		path := clitest.WriteConfig(t, map[string]string{
-			"signet.yaml":  clitest.ValidConfig + "jwts: [{name: bank, key: bank, " + claims + "}]\n",
-			"token":        "x",
-			"clients.yaml": "clients: [{id: a}]\n",
-		})
-		_, stderr := signet.Run(t, clitest.ExitOK, "serve", "--check", "--config", path)
-		if wantWarning == "" {
-			if stderr != "" {
-				t.Errorf("%s: %s", claims, stderr)
-			}
-			continue
-		}
-		if want := "warning: jwts[0]." + wantWarning; !strings.HasPrefix(stderr, want) {
-			t.Errorf("%s: got %q, want %q", claims, stderr, want)
-		}
-	}
-}
-
 // Many verifiers cache a JWKS for 15 minutes. A shorter publish_delay causes only a
 // warning, because existing installations use such values. HS256 rings are exempt, because
 // their keys are not published.

@@ -1,0 +1,60 @@
+package strictyaml
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+)
+
+const (
+	curlyQuotes  = "“”„‘’‚"
+	quotesRemedy = "remove them, or use straight quotes"
+)
+
+// inCurlyQuotes matches text that a word processor has quoted. It does not match an apostrophe.
+var inCurlyQuotes = regexp.MustCompile(`^[` + curlyQuotes + `].*[` + curlyQuotes + `"']$`)
+
+// CheckQuotes returns a description of the problem if text contains curly quotes, which
+// YAML treats as ordinary characters. Otherwise it returns "".
+func CheckQuotes(text string) (problem string) {
+	if strings.ContainsAny(text, curlyQuotes) {
+		return "contains curly quotes, possibly pasted from a web page"
+	}
+	return ""
+}
+
+// CheckPunctuation describes the problem if text ends in a comma or is enclosed in curly quotes.
+// Such punctuation was meant as syntax, but has become part of the value. Both results are empty
+// if there is no problem.
+func CheckPunctuation(text string) (problem, remedy string) {
+	switch {
+	case strings.HasSuffix(text, ","):
+		return "ends in a comma", "remove the comma"
+	case inCurlyQuotes.MatchString(text):
+		return CheckQuotes(text), quotesRemedy
+	}
+	return "", ""
+}
+
+// CheckName is like [CheckPunctuation] for an audience or a scope, which must not have a curly
+// quote anywhere.
+func CheckName(text string) (problem, remedy string) {
+	if problem := CheckQuotes(text); problem != "" {
+		return problem, quotesRemedy
+	}
+	return CheckPunctuation(text)
+}
+
+// checkUnquoted applies [CheckPunctuation] to a string that is not in straight quotes, and reports
+// whether the string is valid.
+func (d *Document) checkUnquoted(at Position, n *ast.StringNode) bool {
+	if isQuoted(n) {
+		return true
+	}
+	problem, remedy := CheckPunctuation(n.Value)
+	if problem != "" {
+		d.Reject(at, problem, remedy)
+	}
+	return problem == ""
+}
