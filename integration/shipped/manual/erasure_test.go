@@ -32,19 +32,19 @@ func TestErasure(t *testing.T) {
 issuers:
   - {name: idp, issuer: "` + idp + `", jwks: ` + jwks + "}\n"})
 	replica := stack.Signet(0)
-	logIn := func(user string) (subject string) {
+	logIn := func(user string, act any) (subject string) {
 		now := time.Now().Unix()
 		response := replica.Post(t, "/oauth2/token", portal, url.Values{
 			"grant_type":         {"urn:ietf:params:oauth:grant-type:token-exchange"},
 			"subject_token_type": {"urn:ietf:params:oauth:token-type:id_token"},
-			"subject_token":      {harness.SignJWT(t, key, map[string]any{"iss": idp, "aud": "portal", "sub": user, "iat": now, "exp": now + 300})},
+			"subject_token":      {harness.SignJWT(t, key, map[string]any{"iss": idp, "aud": "portal", "sub": user, "act": act, "iat": now, "exp": now + 300})},
 		}).Want(t, http.StatusOK)
 		subject, _ = harness.Claims(t, response.String(t, "access_token"))["sub"].(string)
 		return subject
 	}
-	subject, bystander := logIn(person), logIn("link@example.com")
+	subject, bystander := logIn(person, nil), logIn("link@example.com", nil)
 	replica.StartSession(t, stack.Demo, "user:link")
-	logIn(person)
+	logIn("ganon@example.com", map[string]string{"sub": person})
 	signet := harness.Command{VaultToken: stack.Vault.RootToken, Program: harness.SignetForCommands(t)}
 	signet.Run(t, "sessions", "revoke", "--subject", subject, "--yes", "--config", stack.Config(0)).Want(t, 0)
 	replica.Stop(t)
