@@ -21,6 +21,9 @@ const conditionLen = 8
 // maxConditions limits the size of a session whose user satisfies very many rules.
 const maxConditions = 32
 
+// hadMayAct is the condition that the user's token has a may_act claim.
+var hadMayAct = hashCondition(MayActClaim)
+
 // AdmissionBy returns the admission of a user whose token satisfies all of the rules, of which the
 // first applies. The others count if they would have started the same session, so that removing the
 // rule for one of a user's groups does not log out a member of two.
@@ -40,7 +43,8 @@ func (r *Registry) AdmissionBy(rules []UserRule) Admission {
 func (r *Registry) Admits(c *Client, a Admission) bool {
 	unmet := func(condition string) bool { return !a.has(condition) }
 	return slices.ContainsFunc(c.users, func(u UserRule) bool {
-		return u.Issuer().URL != "" && !slices.ContainsFunc(r.conditions(u), unmet)
+		ignoresMayAct := a.has(hadMayAct) && !u.matchesMayAct() // the rule would have rejected the token
+		return u.Issuer().URL != "" && !ignoresMayAct && !slices.ContainsFunc(r.conditions(u), unmet)
 	})
 }
 
@@ -74,6 +78,9 @@ func (r *Registry) conditions(u UserRule) []string {
 
 	for _, required := range u.token.claims {
 		all = append(all, hashCondition("claim", required.name, required.value))
+	}
+	if u.matchesMayAct() {
+		all = append(all, hadMayAct)
 	}
 	if u.usesEmail() {
 		all = append(all, hashCondition("claim", "email_verified", "true"))

@@ -86,3 +86,18 @@ func TestMayActNeedsRuleThatMatchesIt(t *testing.T) {
 		}
 	}
 }
+
+func TestMayActSessionNeedsItsRule(t *testing.T) {
+	t.Parallel()
+	s := newFederationServer(t)
+	const entry = "grants: [token_exchange, refresh_token], users: [{issuer: okta, audience: portal}"
+	s.setClients(map[string]string{"agent": entry + ", {issuer: okta, audience: portal, claims: {may_act: {sub: agent}}}]"})
+	ordinary, _ := s.logIn("agent", s.okta.idToken("alice", 0, nil))
+	delegated, _ := s.logIn("agent", s.okta.idToken("bob", 0, map[string]any{"may_act": map[string]string{"sub": "agent"}}))
+	delegated, _ = s.parseTokens(s.refresh("agent", delegated))
+
+	s.setClients(map[string]string{"agent": entry + "]"})
+
+	s.parseTokens(s.refresh("agent", ordinary))
+	s.wantError(s.refresh("agent", delegated), http.StatusBadRequest, "invalid_grant")
+}

@@ -112,10 +112,10 @@ func TestWhenProviderScopeLimitsToken(t *testing.T) {
 		{issuerURL, nil, all, all},
 		{issuerURL, "read", "read", "read"},
 		{issuerURL, []string{"openid", "read"}, "read", "read"},
-		{issuerURL, "openid profile signet", all, "profile"},
-		{issuerURL, "delete", all, nil},
-		{issuerURL, "", all, nil},
-		{issuerURL, 7, all, nil},
+		{issuerURL, "openid profile", all, "profile"},
+		{issuerURL, "delete", nil, nil},
+		{issuerURL, "", nil, nil},
+		{issuerURL, 7, nil, nil},
 		{"portal", "read", all, "read"},
 	} {
 		token := s.okta.idToken("alice", 0, map[string]any{"aud": c.audience, "scope": c.scope})
@@ -125,4 +125,31 @@ func TestWhenProviderScopeLimitsToken(t *testing.T) {
 			t.Errorf("%+v: got %v from an exchange and %v from jwt-bearer", c, exchanged, asGrant)
 		}
 	}
+}
+
+func TestProviderScopeAddsNothingWithoutScopeClaim(t *testing.T) {
+	t.Parallel()
+	s := newFederationServer(t)
+	s.setClients(map[string]string{"app": `grants: [token_exchange, refresh_token], users: [{issuer: okta}], scopes: [read, write, "admin:*"]`})
+	token := s.okta.idToken("alice", 0, map[string]any{"aud": issuerURL, "scope": "read admin:all"})
+
+	grant := []string{"grant_type", jwtGrant, "assertion", token}
+	expect.Equal(t, "default scope", jsonBody(t, s.post("app", "/oauth2/token", grant...))["scope"], "read")
+	expect.Equal(t, "requested scope", jsonBody(t, s.post("app", "/oauth2/token", append(grant, "scope", "admin:all")...))["scope"], "admin:all")
+
+	refreshToken, _ := s.logIn("app", token)
+	_, claims := s.parseTokens(s.post("app", "/oauth2/token", "grant_type", "refresh_token", "refresh_token", refreshToken, "scope", "read write"))
+	expect.Equal(t, "scope of a refresh that repeats more than was granted", claims["scope"], "read")
+}
+
+func TestProviderSessionKeepsDetails(t *testing.T) {
+	t.Parallel()
+	s := newFederationServer(t)
+	s.setClients(map[string]string{"app": "grants: [token_exchange, refresh_token, issue], users: [{issuer: okta}], scopes: [read], claims: [authorization_details, groups]"})
+
+	refreshToken, claims := s.logIn("app", restrictedProviderToken(s, "app"))
+
+	expect.Equal(t, detailsParam, claims[detailsParam], restrictiveClaims[detailsParam])
+	expect.Equal(t, "groups", claims["groups"], nil)
+	s.wantError(s.refresh("app", refreshToken), http.StatusBadRequest, "invalid_authorization_details")
 }

@@ -82,6 +82,17 @@ func TestEmptyRestrictionIsRejected(t *testing.T) {
 	}
 }
 
+// A token without a scope is unrestricted at some APIs, so only a login service may ask for one.
+func TestFormCannotRemoveScope(t *testing.T) {
+	t.Parallel()
+	s := newTestServer(t)
+	s.wantError(s.post("orders", "/oauth2/token", "grant_type", "client_credentials", "scope", " "), http.StatusBadRequest, "invalid_scope")
+
+	r := s.tokensRequest("login", goodJSON)
+	r.URL.RawQuery = encodeForm("scope[]", "mail")
+	s.wantError(s.send(r), http.StatusBadRequest, "invalid_scope")
+}
+
 func TestRequestCannotLengthenToken(t *testing.T) {
 	t.Parallel()
 	s := newLoginServer(t, "")

@@ -232,7 +232,7 @@ func (w *widthTrial) sendForm(form ...string) (token, response map[string]any) {
 	}
 	if w.oneIn(2) {
 		limit.scopes = w.some(trialScopes[:2])
-		add("scope", strings.Join(limit.scopes, " ")+" ")
+		add("scope", strings.Join(limit.scopes, " ")+" ") // never empty, which would count as omitted
 	}
 	if w.oneIn(3) {
 		limit.audiences = trialAudiences[1:]
@@ -272,7 +272,7 @@ func (w *widthTrial) sendJSON(members map[string]any) (token, response map[strin
 }
 
 // providerToken returns a user's token with random restrictions.
-func (w *widthTrial) providerToken(isIDJAG, limitsScope bool) string {
+func (w *widthTrial) providerToken(isIDJAG bool) string {
 	claims := map[string]any{"iss": w.okta.url, "aud": issuerURL, "client_id": "app", "exp": time.Now().Unix() + int64(30+w.random.IntN(400))}
 	if w.oneIn(4) {
 		claims[detailsParam] = detailsOfTypes(w.some(trialDetails))
@@ -283,7 +283,7 @@ func (w *widthTrial) providerToken(isIDJAG, limitsScope bool) string {
 	if w.oneIn(4) {
 		claims["cnf"] = map[string]string{"jkt": []string{"another key", w.key.Thumbprint(w.t)}[w.random.IntN(2)]}
 	}
-	hasScope := limitsScope && !w.oneIn(3)
+	hasScope := w.oneIn(2)
 	if hasScope {
 		claims["scope"] = strings.Join(w.some(trialScopes[:2]), " ")
 	}
@@ -300,7 +300,7 @@ func (w *widthTrial) providerToken(isIDJAG, limitsScope bool) string {
 		party := []string{"app", "another"}[w.random.IntN(2)]
 		claims["may_act"], limit.allowsNoOne = map[string]string{"sub": party}, party != "app"
 		if !isIDJAG && w.oneIn(2) {
-			claims["aud"] = "portal"
+			claims["aud"], limit.scopes = "portal", nil // the scopes may now be another application's
 		}
 	}
 
@@ -350,7 +350,7 @@ func (w *widthTrial) exchange() map[string]any {
 	w.setEntry()
 	source, response := w.sendJSON(map[string]any{"subject": "user:alice"})
 	if w.oneIn(2) {
-		source, response = w.sendExchange(w.providerToken(false, false))
+		source, response = w.sendExchange(w.providerToken(false))
 	}
 	if source == nil {
 		return nil
@@ -370,13 +370,13 @@ func (w *widthTrial) sendExchange(subjectToken string, more ...string) (token, r
 
 func (w *widthTrial) exchangeProviderToken() map[string]any {
 	w.setEntry()
-	token, _ := w.sendExchange(w.providerToken(false, false))
+	token, _ := w.sendExchange(w.providerToken(false))
 	return token
 }
 
 func (w *widthTrial) refreshProviderSession() map[string]any {
 	w.setEntry()
-	first, login := w.sendExchange(w.providerToken(false, false), "requested_token_type", typePrefix+"refresh_token")
+	first, login := w.sendExchange(w.providerToken(false), "requested_token_type", typePrefix+"refresh_token")
 	w.limits[1].expiry = 0 // a session outlasts the token that started it
 	if first == nil || w.oneIn(3) {
 		return first
@@ -387,12 +387,12 @@ func (w *widthTrial) refreshProviderSession() map[string]any {
 
 func (w *widthTrial) redeemGrant() map[string]any {
 	w.setEntry()
-	token, _ := w.sendForm("grant_type", jwtGrant, "assertion", w.providerToken(false, true))
+	token, _ := w.sendForm("grant_type", jwtGrant, "assertion", w.providerToken(false))
 	return token
 }
 
 func (w *widthTrial) redeemIDJAG() map[string]any {
 	w.setEntry()
-	token, _ := w.sendForm("grant_type", jwtGrant, "assertion", w.providerToken(true, true))
+	token, _ := w.sendForm("grant_type", jwtGrant, "assertion", w.providerToken(true))
 	return token
 }

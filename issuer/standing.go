@@ -60,12 +60,6 @@ func allowsUser(registry *clients.Registry, client *clients.Client, s *refresh.S
 	return allowed, nil
 }
 
-// forbidsDetails reports whether each refresh of s needs authorization_details, which client may no
-// longer send.
-func forbidsDetails(client *clients.Client, s *refresh.Session) bool {
-	return s.HasDetails && (!client.Allows(clients.GrantIssue) || !client.AllowsClaim(detailsClaim))
-}
-
 // suspension returns the cause for which client's entry rejects every refresh of s, whatever its
 // parameters and its time, or "" if there is none. Its error is that of allowsUser.
 func suspension(registry *clients.Registry, client *clients.Client, s *refresh.Session) (refresh.Cause, error) {
@@ -81,7 +75,7 @@ func suspension(registry *clients.Registry, client *clients.Client, s *refresh.S
 		return refresh.CauseSubject, nil
 	case forbidsAllAudiences(client, s.Audience):
 		return refresh.CauseAudience, nil
-	case !slices.ContainsFunc(client.CanonicalAudiences(s.Audience), keepsScope), forbidsDetails(client, s):
+	case !slices.ContainsFunc(client.CanonicalAudiences(s.Audience), keepsScope), s.HasDetails && !canSendDetails(client):
 		return refresh.CauseScope, nil
 	}
 	return "", nil

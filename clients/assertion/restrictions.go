@@ -92,13 +92,13 @@ func (u *User) LimitAsGrant() error {
 }
 
 // setScope decides which of the token's claims, if any, limits the scope of the new token.
-func (u *User) setScope(rule clients.UserRule, client *clients.Client, forSignet bool) error {
+func (u *User) setScope(rule clients.UserRule, forSignet bool) error {
 	switch {
 	case rule.ScopeClaim != "" && u.Grant != nil:
 		return u.limitScope("scope") // fixed by the draft, whatever the provider's other tokens use
 	case rule.ScopeClaim != "":
 		return u.limitScope(rule.ScopeClaim)
-	case u.Grant != nil, forSignet && client.HasAPIScope(u.claimedScope("scope")):
+	case u.Grant != nil, forSignet && !clients.IsLoginScope(u.claimedScope("scope")):
 		// The second kind is a grant too, and must not escape its scope by being sent as a subject
 		// token. Any other token's scopes belong to the provider or to another application.
 		return u.LimitAsGrant()
