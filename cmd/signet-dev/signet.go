@@ -71,6 +71,7 @@ func (s settings) writeConfig(ctx context.Context, dir, vault, redis string) (*c
 func (p program) runSignet(ctx context.Context, configPath, logLevel string) error {
 	cmd := exec.CommandContext(ctx, p.signet, "serve", "--config", configPath, "--log-level", logLevel) //nolint:gosec // G204: the binary next to this one
 	cmd.Env = append(os.Environ(), vaultAuthVariable+"=any")
+	cmd.Stdout = io.Discard // a pipe, because signet rejects the null device
 	cmd.Stderr = &signetLog{out: p.stderr}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -61,6 +62,51 @@ func (r *runningReplica) waitForToken(want int) {
 		code, _ := r.token()
 		return code == want
 	})
+}
+
+func TestRecordsMustNotGoOnlyToTheNullDevice(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		audit, stdout string
+		sharesStderr  bool
+		rejected      bool
+	}{
+		"null device":            {stdout: os.DevNull, rejected: true},
+		"null device for both":   {stdout: os.DevNull, sharesStderr: true, rejected: true},
+		"null device and a file": {audit: "audit: {file: records.jsonl}\n", stdout: os.DevNull},
+		"regular file":           {stdout: filepath.Join(t.TempDir(), "stdout")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, vault := clitest.FakeTransit(t)
+			files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
+			files["signet.yaml"] += c.audit
+			stdout, err := os.Create(c.stdout)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = stdout.Close() })
+
+			r := newReplica(t, secret)
+			var stderr io.Writer = r.log
+			if c.sharesStderr {
+				stderr = stdout
+			}
+			r.start(clitest.WriteConfig(t, files), stdout, stderr)
+			if !c.rejected {
+				r.waitListening()
+				r.waitForToken(http.StatusOK)
+				return
+			}
+
+			if code := r.exitCode(); code != clitest.ExitFailed {
+				t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)
+			}
+			if want := "standard output is the null device"; !c.sharesStderr && !strings.Contains(r.log.String(), want) {
+				t.Errorf("got %q, want %q", r.log, want)
+			}
+		})
+	}
 }
 
 func TestStalledLogHangsNeitherRequestsNorShutdown(t *testing.T) {
