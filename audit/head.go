@@ -3,6 +3,7 @@ package audit
 import (
 	"bytes"
 	"encoding/hex"
+	"time"
 )
 
 // A Receipt identifies the intent records of one batch, and holds what the signing request
@@ -13,6 +14,9 @@ type Receipt struct {
 	// result of [FormatHead] for the last intent record.
 	Head       string
 	References []string // the "reference" parameter of each signature
+	// SyncTime is how long the batch waited for its records to reach the disk. It is zero if
+	// the journal does not sync before signing.
+	SyncTime time.Duration
 }
 
 const headPrefix = "signet-head-"

@@ -70,9 +70,13 @@ func checkThroughput(t *testing.T, s scenario) {
 
 func TestConfiguredInFlightIsAHardLimit(t *testing.T) {
 	for _, inFlight := range []int{1, 2, 5} {
-		s := scenario{key: rsa3072, cores: 16, callers: 32, inFlight: inFlight}
-		if got := s.measureQueued(t).maxInFlight; got != inFlight {
-			t.Errorf("got up to %d requests in flight, want %d", got, inFlight)
+		for _, s := range []scenario{
+			{key: rsa3072, cores: 16, callers: 32, inFlight: inFlight},
+			{key: es256, cores: 16, roundTrip: 2 * time.Millisecond, callers: 256, inFlight: inFlight, syncTime: 2 * time.Millisecond},
+		} {
+			if got := s.measureQueued(t).maxInFlight; got > inFlight || (s.syncTime == 0 && got != inFlight) {
+				t.Errorf("%v: got up to %d requests in flight, want %d", s, got, inFlight)
+			}
 		}
 	}
 }

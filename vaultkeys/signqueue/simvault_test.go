@@ -54,6 +54,7 @@ type scenario struct {
 	inFlight  int // as in Config
 	// blockInterval is how long Vault rejects all requests after one has exceeded the quota.
 	blockInterval time.Duration
+	syncTime      time.Duration // how long the disk takes to sync the records
 }
 
 func (s scenario) String() string {
@@ -168,13 +169,43 @@ func (v *simulatedVault) resetCPU() {
 	v.cpu, v.signed = 0, 0
 }
 
+// A simulatedJournal, like the real one, runs one sync at a time, which covers the batches that
+// were written before it began.
+type simulatedJournal struct {
+	nopJournal
+
+	syncTime time.Duration
+	written  atomic.Int64 // batches
+	synced   chan int64   // holds the number of synced batches, except during a sync
+}
+
+func newSimulatedJournal(syncTime time.Duration) *simulatedJournal {
+	j := &simulatedJournal{syncTime: syncTime, synced: make(chan int64, 1)}
+	j.synced <- 0
+	return j
+}
+
+func (j *simulatedJournal) RecordIntent(batch []*signer.Request) (audit.Receipt, error) {
+	start, n := time.Now(), j.written.Add(1)
+	synced := <-j.synced
+	if synced < n {
+		synced = j.written.Load()
+		time.Sleep(j.syncTime)
+	}
+	j.synced <- synced
+
+	receipt, err := j.nopJournal.RecordIntent(batch)
+	receipt.SyncTime = time.Since(start)
+	return receipt, err
+}
+
 // A signFunc requests one signature and reports whether it succeeded.
 type signFunc func(ctx context.Context) bool
 
 // newQueue returns a signFunc that uses a new queue.
 func (v *simulatedVault) newQueue(t *testing.T) signFunc {
 	t.Helper()
-	q := New(Config{Vault: v, InFlight: v.inFlight, BatchMax: 128, QueueMax: 4096, Logger: v.logger})
+	q := New(Config{Vault: v, InFlight: v.inFlight, BatchMax: 128, QueueMax: 4096, Logger: v.logger, Journal: newSimulatedJournal(v.syncTime)})
 	t.Cleanup(func() { _ = q.Close(context.Background()) })
 	key := signer.Key{Ring: "ring", Version: 1, Algorithm: v.key.alg}
 	var ids atomic.Int64
