@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -35,9 +36,10 @@ const (
 // switches to a new file at the original path within a second. Write must be called from a
 // single goroutine.
 type file struct {
-	path string
-	now  func() time.Time
-	log  func(msg string, args ...any)
+	path  string
+	now   func() time.Time
+	log   func(msg string, args ...any)
+	fsync func(*os.File) error
 
 	inRecord  bool        // the last write stopped partway through a record
 	lastCheck time.Time   // when Write last checked for a rename
@@ -75,7 +77,19 @@ func openFile(cfg Config) (*file, tail, error) {
 	if err != nil {
 		return nil, tail{}, errors.Join(fmt.Errorf("%s: %w", cfg.File, err), f.Close())
 	}
-	return &file{path: cfg.File, now: cfg.Now, log: cfg.Logger.Warn, lastCheck: cfg.Now(), f: f}, last, nil
+
+	opened := &file{path: cfg.File, now: cfg.Now, log: cfg.Logger.Warn, fsync: cfg.sync, lastCheck: cfg.Now(), f: f}
+	opened.syncDir()
+	return opened, last, nil
+}
+
+// syncDir syncs the file's directory, because a power failure could otherwise lose a new file with
+// all of its synced records. It ignores errors, because some file systems cannot sync a directory.
+func (f *file) syncDir() {
+	if dir, err := os.Open(filepath.Dir(f.path)); err == nil {
+		_ = f.fsync(dir)
+		_ = dir.Close()
+	}
 }
 
 // ErrNotRegular indicates that the path refers to a device, pipe, socket or directory. The
@@ -180,10 +194,12 @@ func (f *file) reopen() error {
 	if err != nil {
 		return err
 	}
+	f.syncDir()
+
 	f.syncMu.Lock()
 	defer f.syncMu.Unlock()
 	written := f.written.Load()
-	if err := errors.Join(f.f.Sync(), f.f.Close()); err != nil {
+	if err := errors.Join(f.fsync(f.f), f.f.Close()); err != nil {
 		f.failedUpTo = written
 		f.log("cannot sync or close the renamed issuance record file; its last records may not be on disk", "error", err)
 	}
@@ -207,7 +223,7 @@ func (f *file) sync(upTo int64) error {
 	if f.synced >= min(upTo, written) { // upTo may be syncAll
 		return nil
 	}
-	if err := f.f.Sync(); err != nil {
+	if err := f.fsync(f.f); err != nil {
 		f.failedUpTo = written
 		return syncError(err)
 	}
