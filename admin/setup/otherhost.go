@@ -7,9 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"signet/config"
+	"signet/internal/strictyaml"
 )
 
 // keeperSection matches the keeper section of signet.yaml, including the comments and blank
@@ -19,6 +21,31 @@ var keeperSection = regexp.MustCompile(`(?m)^keeper:.*(?:\n(?:(?:#.*)?\n)*[ \t]+
 // WithoutKeeper removes the keeper section from a signet.yaml, for a replica that does not
 // rotate keys.
 func WithoutKeeper(text []byte) []byte { return keeperSection.ReplaceAll(text, nil) }
+
+// WithReplicaName changes audit.replica in a signet.yaml to host, because the audit cannot tell
+// apart hosts that share a name. It leaves the default and {env: NAME} alone, which each host
+// resolves for itself. It returns an [OptionError] if the name must change but cannot.
+func WithReplicaName(text []byte, host string) ([]byte, error) {
+	name := replicaName(text)
+	if name == "" {
+		return text, nil
+	}
+	if host == "" {
+		return nil, OptionErrorf("audit.replica is %q, and the other host needs a name of its own: add --host NAME", name)
+	}
+
+	setting := regexp.MustCompile(`(\breplica["']?:\s+)["']?` + regexp.QuoteMeta(name) + `["']?`)
+	text = setting.ReplaceAll(text, []byte("${1}"+strconv.Quote(host)))
+	if replicaName(text) != host {
+		return nil, OptionErrorf("cannot change audit.replica for the other host: write the setting on one line, as `replica: NAME`")
+	}
+	return text, nil
+}
+
+// replicaName returns the literal value of audit.replica in a signet.yaml, or "" if there is none.
+func replicaName(text []byte) string {
+	return strictyaml.Parse(text).Root().Map("audit").String("replica", "")
+}
 
 // ForOtherHost returns the files that another host needs in order to run with cfg. It omits
 // the SecretID, because each host has its own. The text argument is the YAML that cfg was

@@ -35,6 +35,33 @@ func TestWithoutKeeper(t *testing.T) {
 	}
 }
 
+func TestWithReplicaName(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ text, host, want, wantErr string }{
+		"block": {
+			text: "vault: {namespace: app1}\naudit:\n  replica: app1 # this host\n  file: app1\n", host: "app2",
+			want: "vault: {namespace: app1}\naudit:\n  replica: \"app2\" # this host\n  file: app1\n",
+		},
+		"flow, quoted":     {text: "audit: {'replica': 'app (1)', file: f}", host: "2", want: `audit: {'replica': "2", file: f}`},
+		"not set":          {text: "audit: {file: f}", host: "app2", want: "audit: {file: f}"},
+		"not set, no host": {text: "rings: []", want: "rings: []"},
+		"variable":         {text: "audit: {replica: {env: POD}}", host: "app2", want: "audit: {replica: {env: POD}}"},
+		"no host":          {text: "audit: {replica: app1}", wantErr: "add --host"},
+		"folded":           {text: "audit:\n  replica: >-\n    app1\n", host: "app2", wantErr: "cannot change audit.replica"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			got, err := setup.WithReplicaName([]byte(c.text), c.host)
+			if (err != nil) != (c.wantErr != "") || (err != nil && !strings.Contains(err.Error(), c.wantErr)) {
+				t.Fatalf("got error %v, want %q", err, c.wantErr)
+			}
+			if string(got) != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
 // ForOtherHost must copy files from inside and outside the configuration directory, and
 // must turn passwords from the environment into files. Every file must end up at the path
 // that the rewritten signet.yaml uses.
