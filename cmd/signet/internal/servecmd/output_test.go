@@ -55,12 +55,12 @@ func (r *runningReplica) start(config string, stdout, stderr io.Writer) {
 	})
 }
 
-// waitForToken waits until a token request receives the given status.
-func (r *runningReplica) waitForToken(want int) {
+// waitForToken waits until a token request succeeds.
+func (r *runningReplica) waitForToken() {
 	r.t.Helper()
-	r.waitUntil("a token request receives "+http.StatusText(want), func() bool {
+	r.waitUntil("a token request succeeds", func() bool {
 		code, _ := r.token()
-		return code == want
+		return code == http.StatusOK
 	})
 }
 
@@ -95,7 +95,7 @@ func TestRecordsMustNotGoOnlyToTheNullDevice(t *testing.T) {
 			r.start(clitest.WriteConfig(t, files), stdout, stderr)
 			if !c.rejected {
 				r.waitListening()
-				r.waitForToken(http.StatusOK)
+				r.waitForToken()
 				return
 			}
 
@@ -120,7 +120,7 @@ func TestStalledLogHangsNeitherRequestsNorShutdown(t *testing.T) {
 	stderr.Lock()
 	defer stderr.Unlock()
 	for range 300 { // their lines fill several batches
-		r.waitForToken(http.StatusOK)
+		r.waitForToken()
 	}
 	r.stop()
 	if code := r.exitCode(); code != clitest.ExitOK {
@@ -136,13 +136,13 @@ func TestStalledRecordsStopSigning(t *testing.T) {
 	stdout := &stallableWriter{out: io.Discard}
 	r.start(clitest.WriteConfig(t, files), stdout, r.log)
 	r.waitListening()
-	r.waitForToken(http.StatusOK)
+	r.waitForToken()
 	stdout.Lock()
 	if code, err := r.token(); code != http.StatusServiceUnavailable {
 		t.Errorf("got %d, %v, want 503", code, err)
 	}
 	stdout.Unlock()
-	r.waitForToken(http.StatusOK)
+	r.waitForToken()
 }
 
 func TestFatalErrorWithStalledLog(t *testing.T) {
