@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -54,13 +55,58 @@ func (r *runningReplica) start(config string, stdout, stderr io.Writer) {
 	})
 }
 
-// waitForToken waits until a token request receives the given status.
-func (r *runningReplica) waitForToken(want int) {
+// waitForToken waits until a token request succeeds.
+func (r *runningReplica) waitForToken() {
 	r.t.Helper()
-	r.waitUntil("a token request receives "+http.StatusText(want), func() bool {
+	r.waitUntil("a token request succeeds", func() bool {
 		code, _ := r.token()
-		return code == want
+		return code == http.StatusOK
 	})
+}
+
+func TestRecordsMustNotGoOnlyToTheNullDevice(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		audit, stdout string
+		sharesStderr  bool
+		rejected      bool
+	}{
+		"null device":            {stdout: os.DevNull, rejected: true},
+		"null device for both":   {stdout: os.DevNull, sharesStderr: true, rejected: true},
+		"null device and a file": {audit: "audit: {file: records.jsonl}\n", stdout: os.DevNull},
+		"regular file":           {stdout: filepath.Join(t.TempDir(), "stdout")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, vault := clitest.FakeTransit(t)
+			files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
+			files["signet.yaml"] += c.audit
+			stdout, err := os.Create(c.stdout)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = stdout.Close() })
+
+			r := newReplica(t, secret)
+			var stderr io.Writer = r.log
+			if c.sharesStderr {
+				stderr = stdout
+			}
+			r.start(clitest.WriteConfig(t, files), stdout, stderr)
+			if !c.rejected {
+				r.waitListening()
+				r.waitForToken()
+				return
+			}
+
+			if code := r.exitCode(); code != clitest.ExitFailed {
+				t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)
+			}
+			if want := "standard output is the null device"; !c.sharesStderr && !strings.Contains(r.log.String(), want) {
+				t.Errorf("got %q, want %q", r.log, want)
+			}
+		})
+	}
 }
 
 func TestStalledLogHangsNeitherRequestsNorShutdown(t *testing.T) {
@@ -74,7 +120,7 @@ func TestStalledLogHangsNeitherRequestsNorShutdown(t *testing.T) {
 	stderr.Lock()
 	defer stderr.Unlock()
 	for range 300 { // their lines fill several batches
-		r.waitForToken(http.StatusOK)
+		r.waitForToken()
 	}
 	r.stop()
 	if code := r.exitCode(); code != clitest.ExitOK {
@@ -90,13 +136,13 @@ func TestStalledRecordsStopSigning(t *testing.T) {
 	stdout := &stallableWriter{out: io.Discard}
 	r.start(clitest.WriteConfig(t, files), stdout, r.log)
 	r.waitListening()
-	r.waitForToken(http.StatusOK)
+	r.waitForToken()
 	stdout.Lock()
 	if code, err := r.token(); code != http.StatusServiceUnavailable {
 		t.Errorf("got %d, %v, want 503", code, err)
 	}
 	stdout.Unlock()
-	r.waitForToken(http.StatusOK)
+	r.waitForToken()
 }
 
 func TestFatalErrorWithStalledLog(t *testing.T) {
