@@ -13,7 +13,6 @@ import (
 	"signet/admin/setup"
 	"signet/config"
 	"signet/testutil"
-	"signet/testutil/doctest"
 )
 
 const (
@@ -32,8 +31,13 @@ func parseIn(t *testing.T, dir string, text []byte) *config.Config {
 
 func TestWithAuditor(t *testing.T) {
 	t.Parallel()
-	// An existing job must get the settings that a new one does.
-	documented := doctest.Read(t, "docs/nightly-audit.md").Code(t, "Switch to audit days", 0)
+	const settings = `  vault_log: /srv/logs/*/%Y%m%d*/vault.*
+  records: /srv/logs/*/%Y%m%d*/signet.*
+  audit_device: file
+  accept: accepted
+  results: /var/lib/signet-audit
+  since: 2026-11-15T00:00:00Z
+`
 	now := time.Date(2026, time.November, 15, 0, 55, 0, 0, time.FixedZone("", 3600))
 	for name, c := range map[string]struct{ vault, end, wantMount, wantSubdirectory string }{
 		"the replicas' mount":       {vault: appRoleAuth, end: "\n", wantMount: "hosts"},
@@ -49,7 +53,7 @@ func TestWithAuditor(t *testing.T) {
 			if got := parseIn(t, dir, text).Auditor; got.Auth.Mount != c.wantMount || got.Namespace != "/" {
 				t.Errorf("got the mount %q in %q, want %q in the root namespace", got.Auth.Mount, got.Namespace, c.wantMount)
 			}
-			if want := strings.Replace(documented, "signet-audit", "signet-audit"+c.wantSubdirectory, 1); !strings.Contains(string(text), want) {
+			if want := strings.Replace(settings, "signet-audit", "signet-audit"+c.wantSubdirectory, 1); !strings.Contains(string(text), want) {
 				t.Errorf("got\n%s\nwant it to contain\n%s", text, want)
 			}
 		})

@@ -25,12 +25,23 @@ const (
   role_id: {file: /etc/signet/secrets/nightly/role_id}, secret_id: {file: /etc/signet/secrets/nightly/secret_id}}}}}`
 )
 
+// minimalJob enables the nightly job, apart from the setting in jobResults.
+const (
+	minimalJob = `reconcile:
+  flags: [--vault-log=/logs/vault, --records=/logs/signet]
+  pod:
+    volumes: [{name: results, persistentVolumeClaim: {claimName: results}}]
+    containers: [{name: signet, volumeMounts: [{name: results, mountPath: /results}]}]
+`
+	jobResults = "auditor: {results: /results}"
+)
+
 // jobValues returns minimal values that enable the nightly job. It merges each override as Helm
 // merges values files.
 func jobValues(t *testing.T, overrides ...string) map[string]any {
 	t.Helper()
-	values := loadValues(t, "minimal", "reconcile: {flags: [--all]}")
-	for _, text := range overrides {
+	values := loadValues(t, "minimal", minimalJob)
+	for _, text := range append([]string{"config: {" + jobResults + "}"}, overrides...) {
 		values = loader.MergeMaps(values, parseYAML[map[string]any](t, text))
 	}
 	return values
@@ -62,8 +73,8 @@ func mountAt(t *testing.T, pod *core.PodSpec, dir string) (core.VolumeMount, cor
 
 func TestJobCanSortInTmp(t *testing.T) {
 	claim := func(name, dir string) string {
-		return "pod: {volumes: [{name: " + name + ", persistentVolumeClaim: {claimName: own}}], " +
-			"containers: [{name: signet, volumeMounts: [{name: " + name + ", mountPath: " + dir + "}]}]}"
+		return "pod: {volumes: [{name: " + name + ", persistentVolumeClaim: {claimName: own}}, {name: results, nfs: {server: a, path: /}}], " +
+			"containers: [{name: signet, volumeMounts: [{name: " + name + ", mountPath: " + dir + "}, {name: results, mountPath: /results}]}]}"
 	}
 
 	for name, c := range map[string]struct {
@@ -95,10 +106,10 @@ func TestJobServiceAccount(t *testing.T) {
 		values []string
 		want   string
 	}{
-		"no auditor":              {[]string{shared}, ""},
-		"no auditor, own account": {[]string{own}, "own"},
-		"auditor":                 {[]string{kubernetesAuditor, shared}, "signet-auditor"},
-		"auditor, own account":    {[]string{kubernetesAuditor, own}, "own"},
+		"no login":              {[]string{shared}, "signet-auditor"},
+		"no login, own account": {[]string{own}, "own"},
+		"auditor":               {[]string{kubernetesAuditor, shared}, "signet-auditor"},
+		"auditor, own account":  {[]string{kubernetesAuditor, own}, "own"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			all, pod := renderJob(t, c.values...)
@@ -114,7 +125,7 @@ func TestOnlyJobReceivesAuditorCredentials(t *testing.T) {
 	before, _ := renderJob(t)
 	after, pod := renderJob(t, appRoleAuditor)
 	for key, o := range before {
-		if _, job := o.(*batch.CronJob); !job {
+		if _, job := o.(*batch.CronJob); !job && key != "*v1.ConfigMap signet-auditor" {
 			expect.Equal(t, key+" with config.auditor", after[key], o)
 		}
 	}
@@ -136,6 +147,7 @@ func TestJobReceivesAuditorSettings(t *testing.T) {
 		`seen: ["/api/*", /gateway]`: {Seen: []string{"/api/*", "/gateway"}},
 	} {
 		t.Run(values, func(t *testing.T) {
+			want.Results = "/results"
 			if got := jobConfig(t, "config: {auditor: {"+values+"}}").Auditor; !reflect.DeepEqual(got, &want) {
 				t.Errorf("got %+v, want %+v", got, &want)
 			}

@@ -167,7 +167,6 @@ func TestAuditScriptSelectsCommand(t *testing.T) {
 	// This kubectl prints the arguments that a patch sets, and reports a pod with exit code 3.
 	const kubectl = `kubectl() {
 	case "$*" in
-	*"get cronjob"*) echo "$nightly" ;;
 	*--patch*) cat >/dev/null; echo "$*" | grep -oE 'args(/.)?", "value": (."audit", )?"[^"]*' | sed 's/.*"//' ;;
 	*"create -f"*) cat ;;
 	*" get "*) echo 3 ;;
@@ -175,16 +174,14 @@ func TestAuditScriptSelectsCommand(t *testing.T) {
 }
 `
 
-	for _, c := range []struct{ nightly, args, want string }{
-		{"reconcile", "reconcile --all", "^--all 3$"},
-		{"reconcile", "days", "set config.auditor.since .* 2$"},
-		{"days", "days --all", "^--all 3$"},
-		{"days", "reconcile --since=2d", "^reconcile --since=yesterday --until=today --since=2d 3$"},
-		{"reconcile", "check --wait 1m", "^check --wait 1m 3$"},
-		{"days", "accept ID --by alice", "^accept ID --by alice 3$"},
+	for _, c := range []struct{ args, want string }{
+		{"days --all", "^--all 3$"},
+		{"reconcile --since=2d", "^reconcile --since=yesterday --until=today --since=2d 3$"},
+		{"check --wait 1m", "^check --wait 1m 3$"},
+		{"accept ID --by alice", "^accept ID --by alice 3$"},
 	} {
-		t.Run(c.nightly+"/"+c.args, func(t *testing.T) {
-			out := runBusyBox(t, "../fluent-bit", kubectl+"(nightly="+c.nightly+"; set -- "+c.args+"; . ./audit.sh); echo $?")
+		t.Run(c.args, func(t *testing.T) {
+			out := runBusyBox(t, "../fluent-bit", kubectl+"(set -- "+c.args+"; . ./audit.sh); echo $?")
 			if got := strings.Join(strings.Fields(out), " "); !regexp.MustCompile(c.want).MatchString(got) {
 				t.Errorf("got output and exit code %q, want %q", got, c.want)
 			}

@@ -54,7 +54,7 @@ func TestMutualTLSExample(t *testing.T) {
 }
 
 func TestMutualTLSAllowsAllPeersByDefault(t *testing.T) {
-	all := renderObjects(t, "all", requiredConfig+"  listen: {mtls: {url: 'https://mtls.example.com'}}")
+	all := renderObjects(t, "all", requiredConfig+"  "+jobResults+"\n  listen: {mtls: {url: 'https://mtls.example.com'}}")
 	checkIngress(t, all)
 	if rule := mtlsRule(t, all); rule == nil || len(rule.From) != 0 {
 		t.Errorf("got ingress rule %v, want a rule without peers", rule)

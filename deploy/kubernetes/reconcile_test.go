@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"signet/testutil"
+	"signet/testutil/doctest"
 )
 
 // TestReconcile checks that the nightly CronJob runs the same command as the systemd unit,
@@ -30,7 +31,7 @@ func TestReconcile(t *testing.T) {
 	// systemd unit.
 	args := signet.Args[:len(signet.Args)-2]
 	command := strings.Replace(strings.Join(args[1:], " "), " --config /etc/signet/config/signet.yaml", "", 1)
-	if unit := testutil.ReadFile(t, "../package/signet-audit-reconcile.service"); !strings.Contains(string(unit), `"AUDIT_COMMAND=`+command+`"`) {
+	if unit := testutil.ReadFile(t, "../package/signet-audit-reconcile.service"); !strings.Contains(string(unit), "signet audit "+command+" --config ") {
 		t.Errorf("job arguments %q do not match the systemd unit:\n%s", signet.Args, unit)
 	}
 
@@ -44,8 +45,8 @@ func TestReconcile(t *testing.T) {
 		t.Errorf("got priority class %q, want high (set under pod in the Helm values)", pod.PriorityClassName)
 	}
 	isSecret := func(volume core.Volume) bool { return volume.Secret != nil }
-	if pod.ServiceAccountName != "" || slices.ContainsFunc(pod.Volumes, isSecret) {
-		t.Errorf("job has service account %q and volumes %v, want no credentials", pod.ServiceAccountName, pod.Volumes)
+	if pod.ServiceAccountName != "signet-auditor" || slices.ContainsFunc(pod.Volumes, isSecret) {
+		t.Errorf("job has service account %q and volumes %v, want none of Signet's credentials", pod.ServiceAccountName, pod.Volumes)
 	}
 	logs := pod.Volumes[len(pod.Volumes)-1]
 	if logs.PersistentVolumeClaim == nil || signet.VolumeMounts[len(signet.VolumeMounts)-1].Name != logs.Name {
@@ -68,10 +69,10 @@ func TestReconcile(t *testing.T) {
 
 // The replicas' variables may hold their credentials, so reconcile.pod must be able to drop them.
 func TestReconcileEnvReplacesPodEnv(t *testing.T) {
-	all := renderObjects(t, "minimal", `
+	_, pod := renderJob(t, `
 pod: {containers: [{name: signet, env: [{name: REDIS_PASSWORD, value: a}]}]}
-reconcile: {flags: [--all], pod: {containers: [{name: signet, env: [{name: VAULT_TOKEN, value: b}]}]}}`)
-	got := find[*batch.CronJob](t, all, "signet-audit-reconcile").Spec.JobTemplate.Spec.Template.Spec.Containers[0].Env
+reconcile: {pod: {containers: [{name: signet, env: [{name: VAULT_TOKEN, value: b}], volumeMounts: [{name: results, mountPath: /results}]}]}}`)
+	got := pod.Containers[0].Env
 	if want := []core.EnvVar{{Name: "VAULT_TOKEN", Value: "b"}}; !slices.Equal(got, want) {
 		t.Errorf("got variables %v, want %v", got, want)
 	}
@@ -112,15 +113,15 @@ const (
 )
 
 func TestJobCommandAndMemory(t *testing.T) {
-	const yesterday = "audit reconcile --config /etc/signet/config/signet.yaml --since yesterday --until today"
+	const days = "audit days --config /etc/signet/config/signet.yaml"
 	for name, c := range map[string]struct {
 		values      []string
 		args, limit string
 	}{
-		"only flags": {nil, yesterday + " --all", "256Mi"},
-		"login":      {[]string{kubernetesAuditor}, yesterday + " --all", "256Mi"},
-		"dated logs": {[]string{datedLogs, noJobFlags}, yesterday, "512Mi"},
-		"since":      {[]string{datedLogs, auditSince}, "audit days --config /etc/signet/config/signet.yaml --all", "512Mi"},
+		"only flags":              {nil, days + " --vault-log=/logs/vault --records=/logs/signet", "256Mi"},
+		"dated logs":              {[]string{datedLogs, noJobFlags}, days, "512Mi"},
+		"since":                   {[]string{datedLogs, auditSince, "reconcile: {flags: [--all]}"}, days + " --all", "512Mi"},
+		"results below the mount": {[]string{datedLogs, noJobFlags, "config: {auditor: {results: /results/days/}}"}, days, "512Mi"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, pod := renderJob(t, c.values...)
@@ -133,18 +134,40 @@ func TestJobCommandAndMemory(t *testing.T) {
 }
 
 func TestJobThatCannotRunIsRejected(t *testing.T) {
+	const nowhere = "nowhere to keep its results"
+	results := func(dir string) []string { return []string{"config: {auditor: {results: '" + dir + "'}}"} }
+	volume := func(source string) []string {
+		return []string{"reconcile: {pod: {volumes: [{name: results" + source + "}]}}"}
+	}
+	mounts := func(list string) []string {
+		return []string{"reconcile: {pod: {containers: [{name: signet, volumeMounts: [" + list + "]}]}}"}
+	}
+
 	for name, c := range map[string]struct {
 		values []string
 		want   string
 	}{
-		"only since":  {[]string{kubernetesAuditor, auditSince, noJobFlags}, "also set vault_log, records and results"},
-		"no results":  {[]string{datedLogs, auditSince, "config: {auditor: {results: ''}}"}, "also set vault_log, records and results"},
-		"--vault-log": {[]string{datedLogs, auditSince, "reconcile: {flags: [--vault-log=a]}"}, "remove --vault-log=a from"},
-		"--records":   {[]string{datedLogs, auditSince, "reconcile: {flags: [--all, --records, a]}"}, "remove --records from"},
+		"only since":       {[]string{auditSince, noJobFlags}, "needs both logs"},
+		"no records":       {[]string{"reconcile: {flags: [--vault-log, a]}"}, "add --records to"},
+		"--since":          {[]string{datedLogs, "reconcile: {flags: [--since=2d]}"}, "remove --since=2d from"},
+		"no results":       {results(""), nowhere},
+		"no mount":         {results("/results2"), nowhere},
+		"relative":         {results("results"), nowhere},
+		"/tmp":             {results("/tmp/results"), nowhere},
+		"emptyDir":         {volume(", emptyDir: {}"), nowhere},
+		"no source":        {volume(""), nowhere},
+		"read-only claim":  {volume(", persistentVolumeClaim: {claimName: a, readOnly: true}"), nowhere},
+		"read-only mount":  {mounts("{name: results, mountPath: /results, readOnly: true}"), nowhere},
+		"read-only inside": {append(results("/results/a"), mounts("{name: results, mountPath: /results/a, readOnly: true}, {name: results, mountPath: /results}")...), nowhere},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := render(jobValues(t, c.values...))
 			wantError(t, err, c.want)
 		})
 	}
+}
+
+func TestJobForPathsWithoutDates(t *testing.T) {
+	_, pod := renderJob(t, doctest.Read(t, "docs/log-shipping.md").BlockWith(t, "\nreconcile:"))
+	mountAt(t, pod, "/logs")
 }

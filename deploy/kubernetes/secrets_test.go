@@ -54,7 +54,7 @@ func TestCASecretInClientFile(t *testing.T) {
 }
 
 func TestCASecretInConfig(t *testing.T) {
-	config := "reconcile: {flags: [--vault-log, /logs]}\n" + strings.Replace(requiredConfig, "vault: {", "vault: {ca_cert: DIR/ca.crt, ", 1)
+	config := minimalJob + strings.Replace(requiredConfig, "vault: {", jobResults+"\n  vault: {ca_cert: DIR/ca.crt, ", 1)
 	onlyCA := []string{"ca.crt"}
 	for name, c := range map[string]struct {
 		values           string

@@ -48,7 +48,7 @@ func TestUpgradeCheckReadsNewFiles(t *testing.T) {
 
 	template := find[*batch.Job](t, all, "signet-check").Spec.Template
 	checkPodSecurity(t, "signet-check", &template.ObjectMeta, &template.Spec)
-	originals := map[string]string{"config": "signet-keeper", "clients": "signet-clients"} // keyed by volume
+	originals := map[string]string{"config": "signet-auditor", "clients": "signet-clients"} // keyed by volume
 	if len(template.Spec.Volumes) != len(originals) {
 		t.Fatalf("got volumes %v, want only the configuration and the clients", template.Spec.Volumes)
 	}

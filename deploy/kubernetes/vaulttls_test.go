@@ -16,7 +16,7 @@ config:
   issuer: https://tokens.example.com
   vault: {address: "https://vault:8200", tls: {cert: `+dir+`/tls.crt, key: `+dir+`/tls.key}}
   redis: {addresses: ["redis:6379"]}
-reconcile: {flags: [--vault-log, /logs]}`)
+  `+jobResults+"\n"+minimalJob)
 	for name, pod := range map[string]core.PodSpec{
 		"replicas":  find[*apps.Deployment](t, all, "signet").Spec.Template.Spec,
 		"keeper":    find[*apps.Deployment](t, all, "signet-keeper").Spec.Template.Spec,

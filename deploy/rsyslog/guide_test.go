@@ -28,12 +28,3 @@ func TestGuideTakesTenCommands(t *testing.T) {
 		t.Errorf("the guide makes its reader wait: %s", wait)
 	}
 }
-
-// With a mistyped pattern, the job's first run would mark every day as possible misuse.
-func TestSwitchChecksBeforeItChangesTheJob(t *testing.T) {
-	t.Parallel()
-	steps := doctest.Read(t, "docs/nightly-audit.md").Section(t, "Switch to audit days").Text
-	if !regexp.MustCompile(`(?s)#check-the-setup.*#enable-the-schedule.*AUDIT_COMMAND=days`).MatchString(steps) {
-		t.Errorf("the check must precede the new command and the schedule:\n%s", steps)
-	}
-}

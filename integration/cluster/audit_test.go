@@ -40,9 +40,15 @@ func (u *upgradeTest) logWarnings() {
 // so an init container receives the logs on its standard input.
 func (u *upgradeTest) enableAudit() {
 	u.t.Helper()
+	u.write("results.yaml", `apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: audit-results}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+`)
+	u.run("kubectl -n signet create -f results.yaml")
 	u.setValues("config: {auditor: {vault: {auth: {method: kubernetes, role: signet-auditor}}}}")
 	u.setValues(doctest.Read(u.t, "docs/log-shipping.md").BlockWith(u.t, "\nreconcile:",
-		"persistentVolumeClaim: {claimName: audit-logs}", "emptyDir: {}",
+		"persistentVolumeClaim: {claimName: audit-logs, readOnly: true}", "emptyDir: {}",
 		"flags: [", "flags: [--all, --accept=/logs/accepted, "))
 	u.setValues(`
 reconcile:
@@ -58,13 +64,13 @@ reconcile:
 	u.run("mkdir -p logs/vault logs/signet; touch logs/accepted")
 }
 
-// audit runs the nightly Job under the given name, for the time since the installation. It returns
-// the Job's exit code and output.
+// audit runs the nightly Job under the given name. No day has ended, so it reconciles the time since
+// the installation instead. It returns the Job's exit code and output.
 func (u *upgradeTest) audit(job string) (exitCode, output string) {
 	u.t.Helper()
 	manifest := u.run("kubectl -n signet create job " + job + " --from=cronjob/signet-audit-reconcile --dry-run=client -o json")
 	u.write("job.json", doctest.Replace(u.t, "the Job", manifest,
-		"yesterday", u.auditStart.UTC().Format(time.RFC3339), "today", time.Now().UTC().Format(time.RFC3339)))
+		`"days"`, `"reconcile", "--since=`+u.auditStart.UTC().Format(time.RFC3339)+`", "--until=`+time.Now().UTC().Format(time.RFC3339)+`"`))
 	u.run("kubectl -n signet create -f job.json")
 	pod := "kubectl -n signet get pods -l job-name=" + job
 	u.await(pod+" -o 'jsonpath={..initContainerStatuses[0].state}'", "running")

@@ -12,7 +12,8 @@ import (
 
 // lateMisuse returns the part of the misuse in d that is new evidence. The reconciliation that saw
 // it was for seenBy, which is after d's next day. So it read only those of d's entries that arrived
-// late or were sent again, and perhaps not their records.
+// late or were sent again, and perhaps not their records. Logs without dates in their paths can
+// begin anywhere, so for those, seenBy can also be the next day.
 func (r *Run) lateMisuse(ctx context.Context, misuse []*reconcile.Finding, d, next, seenBy *Day) (late []*reconcile.Finding) {
 	hadRecords := seenBy.From.Sub(d.From) <= r.History
 	misuse = slices.DeleteFunc(misuse, func(f *reconcile.Finding) bool {

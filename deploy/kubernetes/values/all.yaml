@@ -1,5 +1,6 @@
 # Enables every optional feature, and uses AppRole instead of Kubernetes auth.
 config:
+  auditor: {results: /results}
   issuer: https://tokens.example.com/signet
   listen:
     address: ":8080"
@@ -41,8 +42,8 @@ dashboard: {enabled: true}
 reconcile:
   flags: ["--vault-log=/logs/vault/*", "--records=/logs/signet/*"]
   pod:
-    volumes: [{name: logs, persistentVolumeClaim: {claimName: audit-logs}}]
-    containers: [{name: signet, volumeMounts: [{name: logs, mountPath: /logs, readOnly: true}]}]
+    volumes: [{name: results, persistentVolumeClaim: {claimName: audit-results}}, {name: logs, persistentVolumeClaim: {claimName: audit-logs}}]
+    containers: [{name: signet, volumeMounts: [{name: results, mountPath: /results}, {name: logs, mountPath: /logs, readOnly: true}]}]
 ingress:
   enabled: true
   className: nginx

@@ -221,14 +221,16 @@ func (s *site) runNow(t *testing.T, period string) harness.Result {
 	return s.run(t, auditHost, s.auditing.BlockWith(t, printed, printed, period))
 }
 
-// runUnit runs the packaged unit's command with its environment files, and with period in place of
-// yesterday. Like systemd, the shell splits variables but does not expand their patterns.
+// runUnit runs the packaged unit's command with its environment file. A period that is not empty is
+// reconciled in place of the days, none of which need have ended. Like systemd, the shell splits
+// variables but does not expand their patterns.
 func (s *site) runUnit(t *testing.T, period string) harness.Result {
 	t.Helper()
 	unit := doctest.Read(t, "deploy/package/signet-audit-reconcile.service")
 	setting := func(prefix string) string { return submatches(t, `(?m)^`+prefix+`(.*)`, unit.Text, 1)[0] }
-	defaults := doctest.Replace(t, unit.Name, setting("Environment="), "--since yesterday --until today", period)
-	files := submatches(t, `(?m)^EnvironmentFile=-(.*)`, unit.Text, 2)
-	return s.run(t, auditHost, fmt.Sprintf("set -f +u; export %s; for f in %s; do [ ! -e $f ] || . $f; done; %s",
-		defaults, strings.Join(files, " "), setting("ExecStart=/usr/bin/")))
+	command := setting("ExecStart=/usr/bin/")
+	if period != "" {
+		command = doctest.Replace(t, unit.Name, command, "audit days", "audit reconcile "+period)
+	}
+	return s.run(t, auditHost, fmt.Sprintf("set -f +u; [ ! -e %[1]s ] || . %[1]s; %[2]s", setting("EnvironmentFile=-"), command))
 }

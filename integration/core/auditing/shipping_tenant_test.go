@@ -32,7 +32,7 @@ vault write cubbyhole/private a=b`)
 
 	s.vaultLog, s.records = team.vault.AuditLog(t), filepath.Join(team.dir, "records", "issuance.jsonl")
 	s.install(t, filepath.Join(team.dir, "signet.yaml"), tenantNamespace)
-	s.giveLogin(t, "SETUP_TOKEN", "", "--days", "--days --ticket")
+	s.giveLogin(t, "SETUP_TOKEN", "", "--for auditor", "--for auditor --ticket")
 	s.run(t, auditHost, s.guide.BlockWith(t, "$ROLE_ID"),
 		"ROLE_ID="+submatches(t, `role_id +(\S+)`, reply, 1)[0], "SECRET_ID="+secretID).Want(t, 0)
 	start := time.Now()
@@ -51,7 +51,7 @@ vault write cubbyhole/private a=b`)
 
 	s.run(t, auditHost, s.guide.BlockWith(t, "audit check")).Want(t, 0, "arrives in", "arrive from")
 	s.runNow(t, period).Want(t, exitClean, "no findings")
-	s.run(t, auditHost, jobWithFlags).Want(t, 0) // which reads the whole log if there is no period
-	s.runUnit(t, "").Want(t, exitClean, "no findings")
+	s.run(t, auditHost, jobWithFlags).Want(t, 0)
+	s.runUnit(t, "--all").Want(t, exitClean, "no findings") // without a period, this reads the whole log
 	s.run(t, auditHost, s.auditing.BlockWith(t, "audit trace"), "TOKEN="+token).Want(t, 0, "SIGNED: Vault signed the token")
 }

@@ -15,9 +15,8 @@ import (
 	"signet/testutil/realtest"
 )
 
-// jobWithFlags names the logs in the job's FLAGS, as docs/log-shipping.md does for undated paths, and
-// sets aside the file that selects `signet audit days`.
-const jobWithFlags = `touch /etc/signet/accepted; mv /etc/signet/audit-job .
+// jobWithFlags names the logs in the job's FLAGS, as docs/log-shipping.md does for undated paths.
+const jobWithFlags = `touch /etc/signet/accepted
 echo 'FLAGS="--vault-log /srv/logs/recent/*/vault.* --records /srv/logs/recent/*/signet.* --audit-device file --accept /etc/signet/accepted"' > /etc/signet/reconcile
 `
 
@@ -278,7 +277,6 @@ func (s *ownerSite) resolveFailedNight(t *testing.T, day time.Time, forged, evid
 	evidence = regexp.MustCompile(`"time":"[^"]*"`).ReplaceAllString(evidence, `"time":"`+date+`T12:00:00Z"`)
 	s.run(t, auditHost, `mkdir -p /srv/logs/recent/$DAY; printf %s "$LINES" > /srv/logs/recent/$DAY/vault.vault1.audit.log
 sed -i 's/^  since: .*/  since: `+date+`T00:00:00Z/' /etc/signet/signet.yaml
-mv audit-job /etc/signet
 printf 'FLAGS="`+until+`"' > /etc/signet/reconcile
 printf '# no newline' > /etc/signet/accepted`, "DAY="+day.Format(dayDirectory), "LINES="+evidence).Want(t, 0)
 	s.run(t, auditHost, s.guide.BlockWith(t, "enable --now")).Want(t, 0)

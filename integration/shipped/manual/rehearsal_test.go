@@ -100,7 +100,7 @@ func newAuditHost(t *testing.T, stack *harness.Stack) terminal {
 	testutil.WriteIn(t, first.dir, "signet.yaml", string(testutil.ReadFile(t, stack.Config(0))))
 	host := newTerminal(t, t.TempDir())
 	host.env = append(host.env, "SUDO_USER=ann")
-	first.run(t, "signet init --dir . --for auditor --days | tar -xm -C '"+host.dir+"'")
+	first.run(t, "signet init --dir . --for auditor | tar -xm -C '"+host.dir+"'")
 
 	path := filepath.Join(host.dir, "signet.yaml")
 	config := string(testutil.ReadFile(t, path))

@@ -71,21 +71,22 @@ func TestCheck(t *testing.T) {
 		code   int
 		want   string
 	}{
-		"working setup":            {without(), clitest.ExitOK, "arrive from signet-1\n"},
-		"without since or results": {without("since", "results"), clitest.ExitOK, "arrives in logs/recent/"},
-		"job with a token":         {func(c *collector) { without("vault")(c); c.t.Setenv("VAULT_TOKEN", "hvs.job") }, clitest.ExitOK, "arrives in"},
-		"token hides the login":    {func(c *collector) { c.t.Setenv("VAULT_TOKEN", "hvs.mine") }, clitest.ExitFailed, "was not tried"},
-		"no login":                 {without("vault"), clitest.ExitFailed, "auditor.vault.auth is not set"},
-		"no pattern":               {without("records"), clitest.ExitUsage, "set auditor.vault_log and auditor.records"},
-		"no Vault pattern":         {without("vault_log"), clitest.ExitUsage, "set auditor.vault_log and auditor.records"},
-		"mistyped year":            {func(c *collector) { c.configure("2026-03-01", "2926-03-01") }, clitest.ExitUsage, "auditor.since is 2926"},
-		"mistyped pattern":         {func(c *collector) { c.configure("signet.*", "signet-*") }, clitest.ExitFailed, "check auditor.records"},
-		"wrong device":             {func(c *collector) { c.appendTo("signet.yaml", "  audit_device: spare\n") }, clitest.ExitFailed, "auditor.vault_log"},
-		"results are a file":       {func(c *collector) { c.configure("results: results", "results: token") }, clitest.ExitFailed, "auditor.results: cannot write"},
-		"UTF-16 accept file":       {func(c *collector) { c.writeFile("accepted", "\xff\xfe#\x00") }, clitest.ExitFailed, "invalid UTF-8"},
-		"unlisted replica":         {func(c *collector) { c.appendTo("signet.yaml", "  replicas: [app1]\n") }, clitest.ExitFailed, "from signet-1, which auditor.replicas"},
-		"unknown ring":             {func(c *collector) { c.configure("name: es", "name: other") }, clitest.ExitFailed, "the records use es"},
-		"no configuration":         {func(c *collector) { c.must(os.Remove("signet.yaml")) }, clitest.ExitFailed, "docs/nightly-audit.md"},
+		"working setup":         {without(), clitest.ExitOK, "arrive from signet-1\n"},
+		"without since":         {without("since"), clitest.ExitOK, "arrives in logs/recent/"},
+		"without results":       {without("results"), clitest.ExitFailed, "auditor.results is not set"},
+		"job with a token":      {func(c *collector) { without("vault")(c); c.t.Setenv("VAULT_TOKEN", "hvs.job") }, clitest.ExitOK, "arrives in"},
+		"token hides the login": {func(c *collector) { c.t.Setenv("VAULT_TOKEN", "hvs.mine") }, clitest.ExitFailed, "was not tried"},
+		"no login":              {without("vault"), clitest.ExitFailed, "auditor.vault.auth is not set"},
+		"no pattern":            {without("records"), clitest.ExitUsage, "set auditor.vault_log and auditor.records"},
+		"no Vault pattern":      {without("vault_log"), clitest.ExitUsage, "set auditor.vault_log and auditor.records"},
+		"mistyped year":         {func(c *collector) { c.configure("2026-03-01", "2926-03-01") }, clitest.ExitUsage, "auditor.since is 2926"},
+		"mistyped pattern":      {func(c *collector) { c.configure("signet.*", "signet-*") }, clitest.ExitFailed, "check auditor.records"},
+		"wrong device":          {func(c *collector) { c.appendTo("signet.yaml", "  audit_device: spare\n") }, clitest.ExitFailed, "auditor.vault_log"},
+		"results are a file":    {func(c *collector) { c.configure("results: results", "results: token") }, clitest.ExitFailed, "auditor.results: cannot write"},
+		"UTF-16 accept file":    {func(c *collector) { c.writeFile("accepted", "\xff\xfe#\x00") }, clitest.ExitFailed, "invalid UTF-8"},
+		"unlisted replica":      {func(c *collector) { c.appendTo("signet.yaml", "  replicas: [app1]\n") }, clitest.ExitFailed, "from signet-1, which auditor.replicas"},
+		"unknown ring":          {func(c *collector) { c.configure("name: es", "name: other") }, clitest.ExitFailed, "the records use es"},
+		"no configuration":      {func(c *collector) { c.must(os.Remove("signet.yaml")) }, clitest.ExitFailed, "docs/nightly-audit.md"},
 		// Unlike a mode, a loop also keeps root out.
 		"unreadable directory": {func(c *collector) {
 			c.configure("logs/*/%Y%m%d/vault", "log*/*/%Y%m%d/vault")

@@ -27,6 +27,8 @@ type collector struct {
 
 	chunks    []*chunk
 	byArrival bool // date the files as rsyslog does, not as Fluent Bit
+
+	written map[[2]string]time.Time // when a path first had a text
 }
 
 // A chunk holds some lines of one log.
@@ -39,7 +41,7 @@ type chunk struct {
 // it issues a token at each noon, and just before and after each midnight.
 func newCollector(t *testing.T, lastDay int) *collector {
 	t.Helper()
-	c := &collector{auditFixture: newAuditFixture(t, unhashedLog)}
+	c := &collector{auditFixture: newAuditFixture(t, unhashedLog), written: map[[2]string]time.Time{}}
 	c.appendTo("signet.yaml", `auditor:
   vault_log: logs/*/%Y%m%d/vault.*
   records: logs/*/%Y%m%d/signet.*
@@ -99,7 +101,8 @@ func (c *collector) delay(prefix string, from, to, arrives time.Time) {
 	}
 }
 
-// deliver replaces the files with the lines that have arrived by now.
+// deliver replaces the files with the lines that have arrived by now. A file that does not
+// change keeps its modification time.
 func (c *collector) deliver(now time.Time) {
 	c.t.Helper()
 	slices.SortStableFunc(c.chunks, func(a, b *chunk) int { return cmp.Or(a.arrives.Compare(b.arrives), a.at.Compare(b.at)) })
@@ -117,6 +120,9 @@ func (c *collector) deliver(now time.Time) {
 	for path, text := range files {
 		c.must(os.MkdirAll(filepath.Dir(path), 0o700))
 		c.writeFile(path, text)
+		version := [2]string{path, text}
+		c.written[version] = cmp.Or(c.written[version], time.Now())
+		c.must(os.Chtimes(path, time.Time{}, c.written[version]))
 	}
 }
 

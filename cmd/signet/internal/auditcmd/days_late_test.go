@@ -146,11 +146,14 @@ func TestResentEntryIsNotEvaluatedAgain(t *testing.T) {
 				c.chunks = append(c.chunks, &chunk{"vault.standby", c.vaultLog.String(), march(1, 23), arrives})
 			}
 			c.configure("roles: [", "roles: [former, ")
-			c.night(4, clitest.ExitOK, "clean clean clean")
+			standby := tc.arrives.Format("logs/recent/20060102/vault.standby")
+			c.deliver(march(4, 3))
+			c.must(os.Chtimes(standby, time.Time{}, tc.arrives))
+			c.audit(clitest.ExitOK, "days --until 2026-03-04")
 
 			c.configure("former, ", "")
 			c.deliver(march(5, 3))
-			c.must(os.Chtimes(tc.arrives.Format("logs/recent/20060102/vault.standby"), time.Time{}, tc.modified))
+			c.must(os.Chtimes(standby, time.Time{}, tc.modified))
 			c.audit(tc.wantCode, "days --until 2026-03-05")
 		})
 	}

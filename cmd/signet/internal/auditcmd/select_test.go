@@ -115,19 +115,6 @@ func TestConsumedInputIsNotReadAgain(t *testing.T) {
 	}
 }
 
-func TestNightlyReconcileNamesAuditDays(t *testing.T) {
-	c := newCollector(t, 4)
-	c.deliver(march(5, 3))
-	c.at(march(5, 3), func() {
-		const nightly, hint = "reconcile --since yesterday --until today", "signet audit days"
-		_, stderr := signet.Run(c.t, clitest.ExitOK, strings.Fields("audit "+nightly)...)
-		clitest.WantContains(t, stderr, hint)
-		wantAbsent(t, c.audit(clitest.ExitOK, "reconcile"+march2To4), hint)
-		c.configure("since:", "# since:")
-		wantAbsent(t, c.audit(clitest.ExitOK, nightly), hint)
-	})
-}
-
 func TestBreakFailsOnlyTheReportsThatItConcerns(t *testing.T) {
 	c := newCollector(t, 6)
 	c.delay("", march(3, 13), march(4, 2), never)
