@@ -18,6 +18,9 @@ var (
 	appendedApprover = regexp.MustCompile(`(?is)[^\s#",;].*#\s*accepted[\s_-]+by\b`)
 	// quotedComment matches the start of a comment that another comment quotes as an instruction.
 	quotedComment = regexp.MustCompile(" [\"'`]#")
+	// scopeCell matches the cell KIND@DATE. It follows the reason, so that 0.21.0 reads it as part of
+	// the reason, and still accepts the ID after a rollback.
+	scopeCell = regexp.MustCompile(`(?:^|[,;\t] *)([a-z_]+)@(\d{4}-\d\d-\d\d)$`)
 	// idForm matches a request ID or a synthetic ID. It decides only about notes.
 	idForm = regexp.MustCompile(`^([[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|log_raw|(day|jti|token|salt|anchors|import|restore|backup|key_config):.+)$`)
 )
@@ -26,10 +29,10 @@ const cellSeparators = ",;\t"
 
 // A List is a parsed list of accepted findings.
 type List struct {
-	IDs      map[string]reconcile.Acceptance // for [reconcile.Config.Accepted]
-	Problems []LineProblem                   // lines that probably do not do what their author meant
+	Accepted reconcile.Acceptances
+	Problems []LineProblem // lines that probably do not do what their author meant
 
-	lines map[string]int // by ID
+	lines map[reconcile.Scope]int
 }
 
 // A LineProblem says what is wrong with a line, and what to do.
@@ -38,11 +41,11 @@ type LineProblem struct {
 	Description string
 }
 
-// Parse parses a list of accepted findings. Each row holds an ID and an optional reason,
-// separated by a comma, semicolon, tab or "#". Cells may be quoted, as they are in files saved from
-// a spreadsheet. If an ID is repeated, its last row counts.
+// Parse parses a list of accepted findings. Each row holds an ID, an optional reason and an optional
+// KIND@DATE, separated by a comma, semicolon or tab. The reason may also follow a "#". Cells may be
+// quoted, as they are in files saved from a spreadsheet. If a scope is repeated, its last row counts.
 func Parse(text string) List {
-	l := List{IDs: map[string]reconcile.Acceptance{}, lines: map[string]int{}}
+	l := List{Accepted: reconcile.Acceptances{}, lines: map[reconcile.Scope]int{}}
 	// Some editors write a byte order mark, which joining files moves to the start of a line.
 	text = strings.NewReplacer("\ufeff", "", "\u00a0", " ", "\r\n", "\n", "\r", "\n").Replace(text)
 
@@ -50,7 +53,11 @@ func Parse(text string) List {
 		id, reason, rest := cutRow(text)
 		row := text[:len(text)-len(rest)]
 		if id != "" {
-			l.IDs[id], l.lines[id] = reconcile.Acceptance{By: approver, Reason: reason}, line
+			scope := reconcile.Scope{ID: id}
+			if match := scopeCell.FindStringSubmatch(reason); match != nil {
+				scope.Kind, scope.Date, reason = reconcile.Kind(match[1]), match[2], strings.TrimSuffix(reason, match[0])
+			}
+			l.Accepted[scope], l.lines[scope] = reconcile.Acceptance{By: approver, Reason: reason}, line
 		} else if match := acceptedBy.FindStringSubmatch(reason); match != nil {
 			approver = match[1]
 		}
@@ -89,13 +96,13 @@ func checkIDs(id, reason string) string {
 // RequireNames removes the IDs that lack an approver or a reason, and returns their lines. It does
 // not return a line that has no ID, such as a spreadsheet's header.
 func (l *List) RequireNames() (ignored []LineProblem) {
-	for id, a := range l.IDs {
+	for scope, a := range l.Accepted {
 		if a.By != "" && a.Reason != "" {
 			continue
 		}
-		delete(l.IDs, id)
-		if idForm.MatchString(id) {
-			ignored = append(ignored, LineProblem{l.lines[id], `ignored, because an acceptance needs a name and a reason; write "ID, REASON" below a line "# accepted by NAME"`})
+		delete(l.Accepted, scope)
+		if idForm.MatchString(scope.ID) {
+			ignored = append(ignored, LineProblem{l.lines[scope], `ignored, because an acceptance needs a name and a reason; write "ID, REASON" below a line "# accepted by NAME"`})
 		}
 	}
 	slices.SortFunc(ignored, func(a, b LineProblem) int { return a.Line - b.Line })

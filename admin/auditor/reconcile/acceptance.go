@@ -2,7 +2,9 @@ package reconcile
 
 import (
 	"regexp"
+	"slices"
 	"strings"
+	"time"
 )
 
 // These prefixes begin the IDs of findings that are not about one request, except for lasting
@@ -18,6 +20,98 @@ var requestIDForm = regexp.MustCompile(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[
 
 // IsRequestID reports whether id has the form of a Vault request's ID, unlike log_raw or jti:X.
 func IsRequestID(id string) bool { return requestIDForm.MatchString(id) }
+
+// A Scope names what an acceptance covers: one kind of finding, about one request, on one day. An
+// empty Kind or Date matches any.
+type Scope struct {
+	ID   string // a [Finding.RequestID]
+	Kind Kind
+	Date string // YYYY-MM-DD in UTC
+}
+
+// ScopeOf returns the scope that accepts a finding on the day that contains at. It is only the ID
+// for a permanent fact about a key, which every run would otherwise report again.
+func ScopeOf(id string, kind Kind, at time.Time) Scope {
+	if IsPermanent(id) {
+		return Scope{ID: id}
+	}
+	return Scope{ID: id, Kind: kind, Date: dateOf(at)}
+}
+
+func dateOf(at time.Time) string { return at.UTC().Format(time.DateOnly) }
+
+// IsPermanent reports whether id names a permanent fact about a key; see [Key.Exposures].
+func IsPermanent(id string) bool {
+	return slices.ContainsFunc([]Kind{Import, Restore, Backup, KeyConfig}, func(kind Kind) bool {
+		return strings.HasPrefix(id, exposureID(kind, ""))
+	})
+}
+
+// An Acceptance records who accepted a finding and why. Both fields are optional.
+type Acceptance struct{ By, Reason string }
+
+// Acceptances holds what auditors have approved.
+type Acceptances map[Scope]Acceptance
+
+// Find returns the narrowest acceptance of a finding on the day that contains at.
+func (all Acceptances) Find(id string, kind Kind, at time.Time) (Acceptance, bool) {
+	date := dateOf(at)
+	for _, scope := range []Scope{{id, kind, date}, {ID: id, Date: date}, {ID: id}} {
+		if a, ok := all[scope]; ok {
+			return a, true
+		}
+	}
+	return Acceptance{}, false
+}
+
+// indexAccepted sets c.acceptedDays.
+func (c *Config) indexAccepted() {
+	c.acceptedDays = map[string][]time.Time{}
+	for scope := range c.Accepted {
+		midnight, _ := time.Parse(time.DateOnly, scope.Date) // zero without a date
+		c.acceptedDays[scope.ID] = append(c.acceptedDays[scope.ID], midnight)
+	}
+	for _, days := range c.acceptedDays {
+		slices.SortFunc(days, time.Time.Compare)
+	}
+}
+
+// mayAccept reports whether any acceptance names the ID. Such a request must stay out of aggregate
+// findings, because an aggregate has the ID of its first request.
+func (c *Config) mayAccept(id string) bool { return len(c.acceptedDays[id]) > 0 }
+
+// accepts reports whether f is accepted on the day of its own time.
+func (c *Config) accepts(f *Finding) bool {
+	_, ok := c.Accepted.Find(f.RequestID, f.Kind, f.Time)
+	return ok && f.CanBeAccepted()
+}
+
+// acceptanceOf returns the acceptance of a finding that counts against the audit period.
+func (c *Config) acceptanceOf(f *Finding) (a Acceptance, ok bool) {
+	const day = 24 * time.Hour
+	if !f.CanBeAccepted() || !c.mayAccept(f.RequestID) {
+		return a, false
+	}
+	a, ok = c.Accepted.Find(f.RequestID, f.Kind, f.Time)
+	beforeEnd := func(at time.Time) bool { return c.Until.IsZero() || at.Before(c.Until) }
+
+	// A finding without a time in the period, such as a misdated entry, is listed under the day that
+	// was being checked.
+	if f.Time.IsZero() || f.Time.Before(c.Since) || !beforeEnd(f.Time) {
+		for _, midnight := range c.acceptedDays[f.RequestID] {
+			if !ok && midnight.Add(day).After(c.Since) && beforeEnd(midnight) {
+				a, ok = c.Accepted.Find(f.RequestID, f.Kind, midnight)
+			}
+		}
+		return a, ok
+	}
+
+	// A finding that lasts, such as skipped checks, needs an acceptance for each of its days.
+	for next := f.Time.Truncate(day).Add(day); ok && !next.After(f.Last) && beforeEnd(next); next = next.Add(day) {
+		_, ok = c.Accepted.Find(f.RequestID, f.Kind, next)
+	}
+	return a, ok
+}
 
 // CanBeAccepted reports whether [Config.Accepted] applies to f. It does not if f is based only on
 // a record, because anyone who can write records can choose its request ID.
@@ -40,25 +134,16 @@ func (f *Finding) CanBeAcceptedEarly() bool {
 // own condition.
 func Reach(kind Kind, id string) string {
 	switch {
-	case id == "" || strings.HasPrefix(id, tokenPrefix):
+	case id == "" || id == logRawID:
 		return ""
-	case strings.HasPrefix(id, jtiPrefix):
-		return "An ID that starts with jti: accepts every token with that jti, which a forger can choose. " +
-			"Delete its line once you have written that month's report."
-	case strings.HasPrefix(id, anchorsPrefix):
-		return "An ID that starts with anchors: accepts every check that a run skips because it cannot use Vault. " +
-			"It also applies to a longer period with the same start, such as the month's report."
-	case id == logRawID || strings.HasPrefix(id, exposureID(kind, "")):
-		return "The ID of a lasting condition accepts that condition in every later run, whatever causes it. " +
+	case IsPermanent(id):
+		return "The ID of a permanent fact about a key accepts that fact in every later run. " +
 			"Each logged request that causes it is still a finding."
 	case strings.HasPrefix(id, saltPrefix) || kind == AuditDeviceChanged:
 		return "Accepting a change of an audit device also accepts whatever Vault did not log during the change."
 	case kind == Import || kind == Restore:
 		return "If a request imported or restored a key under another name or mount, its ID also accepts every signature with that key, " +
 			"by anyone, until the next import or restore. If the request named no key, that applies to every key in its mount except Signet's."
-	case kind.IndicatesMismatch() || kind == OtherLogin || kind == NotEvaluated:
-		return "A request's ID also accepts whatever later runs find about that request. " +
-			"For a signature that was requested in the way that replicas do, that includes a missing, edited or forged record."
 	}
 	return ""
 }

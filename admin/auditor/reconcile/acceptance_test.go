@@ -16,9 +16,9 @@ import (
 
 // accepting returns cfg with the given IDs as its only acceptances.
 func accepting(cfg reconcile.Config, ids ...string) reconcile.Config {
-	cfg.Accepted = map[string]reconcile.Acceptance{}
+	cfg.Accepted = reconcile.Acceptances{}
 	for _, id := range ids {
-		cfg.Accepted[id] = reconcile.Acceptance{}
+		cfg.Accepted[reconcile.Scope{ID: id}] = reconcile.Acceptance{}
 	}
 	return cfg
 }
@@ -245,20 +245,20 @@ func TestReach(t *testing.T) {
 		{reconcile.NotEvaluated, "token:00", ""},
 		{reconcile.BrokenChain, "", ""},
 		{reconcile.NotEvaluated, "", ""},
-		{reconcile.UndeclaredSignature, request, "forged record"},
-		{reconcile.BrokenAnchor, request, "forged record"},
-		{reconcile.OtherLogin, request, "forged record"},
-		{reconcile.NotEvaluated, request, "forged record"},
+		{reconcile.UndeclaredSignature, request, ""},
+		{reconcile.BrokenAnchor, request, ""},
+		{reconcile.OtherLogin, request, ""},
+		{reconcile.NotEvaluated, request, ""},
 		{reconcile.Import, request, "every signature"},
 		{reconcile.Restore, request, "every signature"},
 		{reconcile.AuditDeviceChanged, request, "did not log"},
 		{reconcile.NotEvaluated, "salt:" + request, "did not log"},
-		{reconcile.NotEvaluated, "anchors:" + request, "longer period"},
-		{reconcile.UnknownToken, "jti:x", "every token"},
-		{reconcile.NotEvaluated, "jti:x", "every token"},
+		{reconcile.NotEvaluated, "anchors:" + request, ""},
+		{reconcile.UnknownToken, "jti:x", ""},
+		{reconcile.NotEvaluated, "jti:x", ""},
 		{reconcile.Import, "import:" + ring, "every later run"},
 		{reconcile.KeyConfig, "key_config:" + ring, "every later run"},
-		{reconcile.AuditDeviceChanged, "log_raw", "every later run"},
+		{reconcile.AuditDeviceChanged, "log_raw", ""},
 	} {
 		t.Run(fmt.Sprint(c.kind, " ", c.id), func(t *testing.T) {
 			got := reconcile.Reach(c.kind, c.id)

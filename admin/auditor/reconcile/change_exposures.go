@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -44,7 +45,7 @@ type exposures struct {
 	cfg      *Config
 	findings *findings
 
-	byID map[string]*Finding
+	found map[Scope]*Finding // log_raw has a finding for each day
 	// alreadyReported holds the IDs of exposures that need no separate finding, because
 	// another finding already reports the request that caused the exposure and who sent it.
 	alreadyReported map[string]bool
@@ -63,7 +64,7 @@ func (x *exposures) addState(e *vaultlog.Entry, key *Key, state *transit.KeyData
 
 // addCause records that f already reports the request that exposed a key.
 func (x *exposures) addCause(f *Finding) {
-	if x.cfg.inPeriod(f.Time) || x.cfg.isAccepted(f.RequestID) {
+	if x.cfg.inPeriod(f.Time) || x.cfg.accepts(f) {
 		x.alreadyReported[exposureID(f.Kind, f.Key)] = true
 	}
 }
@@ -77,12 +78,13 @@ func (x *exposures) evaluateEntry(e *vaultlog.Entry) {
 const logRawProblem = "is set to log secrets in plaintext (log_raw), including Vault tokens and the refresh token secret"
 
 func (x *exposures) add(e *vaultlog.Entry, f Finding) {
-	if x.byID[f.RequestID] != nil || !x.cfg.inPeriod(e.Time) {
+	scope := ScopeOf(f.RequestID, f.Kind, e.Time)
+	if x.found[scope] != nil || !x.cfg.inPeriod(e.Time) {
 		return
 	}
 	f.Time = e.Time
 	f.Log = e.String()
-	x.byID[f.RequestID] = new(f)
+	x.found[scope] = new(f)
 }
 
 // checkDevices asks Vault whether any audit device has log_raw enabled. This catches
@@ -97,23 +99,26 @@ func (x *exposures) checkDevices(ctx context.Context) error {
 	}
 	for _, path := range slices.Sorted(maps.Keys(devices)) {
 		if logsRaw, _ := strconv.ParseBool(devices[path].Options["log_raw"]); logsRaw { // false if unset
-			x.byID[logRawID] = &Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "Vault reports that its audit device " + path + " " + logRawProblem}
+			x.found[Scope{ID: logRawID}] = &Finding{Kind: AuditDeviceChanged, RequestID: logRawID, Description: "Vault reports that its audit device " + path + " " + logRawProblem}
 		}
 	}
 	return nil
 }
 
 func (x *exposures) finish(ctx context.Context, notes *notes) {
+	logsRaw := slices.ContainsFunc(slices.Collect(maps.Keys(x.found)), func(s Scope) bool { return s.ID == logRawID })
 	if x.cfg.Vault == nil {
 		notes.add("Vault was not checked for other audit devices that log secrets in plaintext (log_raw) or for copies of Signet's keys, because no Vault token was provided")
-	} else if x.byID[logRawID] == nil {
+	} else if !logsRaw {
 		if err := x.checkDevices(ctx); err != nil {
 			notes.add("could not check Vault for other audit devices that log secrets in plaintext (log_raw): " + err.Error())
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(x.byID)) {
-		if !x.alreadyReported[id] {
-			x.findings.add(x.byID[id])
+
+	byID := func(a, b Scope) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Date, b.Date)) }
+	for _, scope := range slices.SortedFunc(maps.Keys(x.found), byID) {
+		if !x.alreadyReported[scope.ID] {
+			x.findings.add(x.found[scope])
 		}
 	}
 }

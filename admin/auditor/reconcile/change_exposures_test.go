@@ -35,7 +35,7 @@ func TestExposedKey(t *testing.T) {
 			t.Errorf("%s: the finding implicates a replica that only read the key: %+v", state, f)
 		}
 		cfg := w.config()
-		cfg.Accepted = map[string]reconcile.Acceptance{string(want) + ":" + hmacRing: {}}
+		cfg.Accepted = reconcile.Acceptances{{ID: string(want) + ":" + hmacRing}: {}}
 		compare(t, cfg, t.TempDir()).wantKinds(t, state+", accepted")
 	}
 }
@@ -48,7 +48,7 @@ func TestExposureWithLoggedCause(t *testing.T) {
 	got := w.compare(t)
 	got.wantKinds(t, "import followed by a read", reconcile.Import)
 	cfg := w.config()
-	cfg.Accepted = map[string]reconcile.Acceptance{got.findings[0].RequestID: {}}
+	cfg.Accepted = reconcile.Acceptances{{ID: got.findings[0].RequestID}: {}}
 	compare(t, cfg, t.TempDir()).wantKinds(t, "finding accepted by request ID")
 
 	cfg = w.config()

@@ -48,7 +48,7 @@ func TestLostResponses(t *testing.T) {
 		compare(t, cfg, t.TempDir()).wantKinds(t, "before the period")
 
 		cfg = w.config()
-		cfg.Accepted = map[string]reconcile.Acceptance{lost.requestID: {}}
+		cfg.Accepted = reconcile.Acceptances{{ID: lost.requestID}: {}}
 		compare(t, cfg, t.TempDir()).wantKinds(t, "accepted")
 
 		cfg = w.configWithLogs(t, w.logPart(ourSalt, 0, w.eventEnd), w.logPart(ourSalt, w.eventEnd, len(w.entries)))
@@ -154,7 +154,7 @@ func TestSaltChange(t *testing.T) {
 func TestAcceptSaltChange(t *testing.T) {
 	w := saltWorld(hashedLog, noEvent, ring)
 	cfg := w.configWithLogs(t, w.resaltedLog(w.eventStart))
-	cfg.Accepted = map[string]reconcile.Acceptance{"salt:" + w.entries[w.eventStart].requestID: {}}
+	cfg.Accepted = reconcile.Acceptances{{ID: "salt:" + w.entries[w.eventStart].requestID}: {}}
 	if got := compare(t, cfg, t.TempDir()); len(got.findings) != 0 || len(got.accepted) != 1 {
 		t.Errorf("got findings %+v and accepted %+v, want one accepted", got.findings, got.accepted)
 	}
@@ -248,7 +248,7 @@ func TestUnconfiguredKeyCountsOnlyOpenSignatures(t *testing.T) {
 	})
 	cfg := w.configWithLogs(t, w.log(), w.log())
 	cfg.Since = w.entries[w.eventStart+1].time
-	cfg.Accepted = map[string]reconcile.Acceptance{w.entries[w.eventStart+1].requestID: {}}
+	cfg.Accepted = reconcile.Acceptances{{ID: w.entries[w.eventStart+1].requestID}: {}}
 	if got := compare(t, cfg, t.TempDir()).findings; len(got) != 1 || got[0].Count != 1 {
 		t.Errorf("got %+v, want one finding for the last signature", got)
 	}

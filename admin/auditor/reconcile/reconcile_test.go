@@ -188,7 +188,7 @@ func TestAcceptedFindings(t *testing.T) {
 		w.request("read", "transit/backup/"+ring).requestID = backupRequestID
 	})
 	cfg := w.config()
-	cfg.Accepted = map[string]reconcile.Acceptance{batchRequestID: {Reason: "load test"}, backupRequestID: {Reason: "Vault migration"}}
+	cfg.Accepted = reconcile.Acceptances{{ID: batchRequestID}: {Reason: "load test"}, {ID: backupRequestID}: {Reason: "Vault migration"}}
 	got := compare(t, cfg, t.TempDir())
 	got.wantKinds(t, "accepted", reconcile.UndeclaredSignature)
 	if want := 2 + 1; got.summary.Accepted != want { // two signatures and the backup
@@ -215,7 +215,7 @@ func TestAcceptedFindings(t *testing.T) {
 func TestRecordCannotUseAcceptedID(t *testing.T) {
 	w := worldWith(unhashedLog, func(w *world) { w.recordOutcome(w.recordIntents("r1", w.newToken(ring)), audit.OutcomeIssued) })
 	cfg := w.config()
-	cfg.Accepted = map[string]reconcile.Acceptance{placeholderRequestID: {}}
+	cfg.Accepted = reconcile.Acceptances{{ID: placeholderRequestID}: {}}
 	got := compare(t, cfg, t.TempDir())
 	got.wantKinds(t, "accepted", reconcile.UnsignedRecord)
 	if got.summary.Accepted != 0 {

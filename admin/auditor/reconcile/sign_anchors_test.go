@@ -56,7 +56,7 @@ func TestAcceptUncheckedAnchors(t *testing.T) {
 	w := worldWith(hashedLog, noEvent)
 	run := func(since time.Time, id string) *comparison {
 		cfg := w.config()
-		cfg.Hasher, cfg.Since, cfg.Accepted = brokenHasher{}, since, map[string]reconcile.Acceptance{id: {}}
+		cfg.Hasher, cfg.Since, cfg.Accepted = brokenHasher{}, since, reconcile.Acceptances{{ID: id}: {}}
 		return compare(t, cfg, t.TempDir())
 	}
 	id := run(time.Time{}, "other").findings[0].RequestID

@@ -26,7 +26,7 @@ func (u *unconfiguredKeys) add(e *vaultlog.Entry) {
 	f := newFinding(NotEvaluated, e, "Signet's role signed with keys that are not in signet.yaml, such as "+e.Mount+e.Key+"; "+addNewKeys+
 		"; if you removed it, reconcile this period with a signet.yaml that lists it, and run `signet vault init --narrow-policies`")
 	f.Key = e.Mount + e.Key
-	if !u.cfg.inPeriod(e.Time) || u.cfg.isAccepted(e.ID) {
+	if !u.cfg.inPeriod(e.Time) || u.cfg.mayAccept(e.ID) {
 		u.findings.add(f)
 		return
 	}

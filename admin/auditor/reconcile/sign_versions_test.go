@@ -23,7 +23,7 @@ func TestAcceptedWrongVersionCoversNoOther(t *testing.T) {
 	for i, id := range ids {
 		t.Run(fmt.Sprint("request ", i), func(t *testing.T) {
 			cfg := w.config()
-			cfg.Accepted = map[string]reconcile.Acceptance{id: {}}
+			cfg.Accepted = reconcile.Acceptances{{ID: id}: {}}
 
 			got := compare(t, cfg, t.TempDir())
 

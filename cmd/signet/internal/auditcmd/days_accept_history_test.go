@@ -59,6 +59,10 @@ func TestEarlyAcceptanceHidesNoLaterForgery(t *testing.T) {
 
 				c.now = c.now.Add(time.Second)
 				want := forge(c, accepted)
+				wantAcceptances := map[string]ledger.Acceptance{accepted: {By: "Ann", Reason: "drill"}}
+				if work == "a signature" && name == "a record names the accepted request" { // its findings change their kinds
+					want, wantAcceptances = append([]string{"declared_late " + accepted, "other_login " + accepted}, want...), nil
+				}
 				wantCode, wantState := clitest.ExitFound, ledger.Open
 				if want == nil {
 					wantCode, wantState = clitest.ExitOK, ledger.Accepted
@@ -72,7 +76,7 @@ func TestEarlyAcceptanceHidesNoLaterForgery(t *testing.T) {
 				slices.Sort(got)
 				expect.Equal(t, "findings", got, want)
 				expect.Equal(t, "state", day.State, wantState)
-				expect.Equal(t, "acceptances", day.Acceptances, map[string]ledger.Acceptance{accepted: {By: "Ann", Reason: "drill"}})
+				expect.Equal(t, "acceptances", day.Acceptances, wantAcceptances)
 			})
 		}
 	}
