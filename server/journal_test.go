@@ -13,6 +13,9 @@ import (
 
 	"signet/audit/journal"
 	"signet/config"
+	"signet/signer"
+	"signet/testutil/expect"
+	"signet/vaultkeys"
 )
 
 // When root creates the journal file, the file is handed over to the directory's owner, who
@@ -78,4 +81,14 @@ func TestJWKSStamp(t *testing.T) {
 			t.Errorf("%s: changed = %v, want %v", name, changed, c.changed)
 		}
 	}
+}
+
+func TestTransitKeys(t *testing.T) {
+	t.Parallel()
+	cfg := &config.Config{
+		Rings:   []vaultkeys.RingConfig{{Name: "es"}, {Name: "rs"}},
+		JWTs:    []signer.Profile{{Name: "a", Key: "github"}, {Name: "b", Key: "github"}},
+		Refresh: config.Refresh{MACKey: "mac"},
+	}
+	expect.Equal(t, "keys", transitKeys(cfg), []string{"es", "github", "mac", "rs"})
 }
