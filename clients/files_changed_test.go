@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"signet/audit"
 	"signet/clients"
 	"signet/testutil"
 )
@@ -18,6 +17,7 @@ func TestLoadResultNamesChangedClients(t *testing.T) {
 	const (
 		issuer = "issuers: [{name: idp, issuer: 'https://idp.example.com', jwks: {url: 'https://idp.example.com/keys'}}]\n"
 		portal = "  - {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: idp, audience: portal}]}\n"
+		none   = "{[] [] []}" // added, edited and removed
 		edited = "  - {id: b, introspect: true, audiences: [api]}\n"
 	)
 	dir := t.TempDir()
@@ -25,9 +25,9 @@ func TestLoadResultNamesChangedClients(t *testing.T) {
 	write("1.yaml", issuer+"clients:\n"+portal+"  - id: a\n  - id: b\n")
 	var changed []string
 	f := newFixture(t, dir, func(c *clients.Config) {
-		c.OnLoad = func(l clients.LoadResult) { changed = append(changed, l.Changed) }
+		c.OnLoad = func(l clients.LoadResult) { changed = append(changed, fmt.Sprint(l.Changed)) }
 	})
-	if !slices.Equal(changed, []string{""}) || !f.hasClient("portal")() {
+	if !slices.Equal(changed, []string{none}) || !f.hasClient("portal")() {
 		t.Fatalf("at startup: got %q, want one valid file and no names:\n%s", changed, f.log)
 	}
 	reload := func(step string, want ...string) {
@@ -40,26 +40,23 @@ func TestLoadResultNamesChangedClients(t *testing.T) {
 	}
 
 	write("1.yaml", issuer+"clients:\n  - id: d\n  - id: c\n"+edited+portal)
-	reload("all verbs, and an entry that only moved", "added c, d; edited b; removed a")
+	reload("all verbs, and an entry that only moved", "{[c d] [b] [a]}")
 	write("1.yaml", "# a comment\n"+issuer+"clients:\n  - id: d\n  - id: c\n"+edited+portal)
-	reload("comment", "")
+	reload("comment", none)
 	write("1.yaml", strings.Replace(issuer, "/keys", "/other", 1)+"clients:\n"+edited+portal)
 	write("2.yaml", "clients:\n  - id: c\n  - id: e\n")
-	reload("an issuer, and a move to another file", "added e; edited portal; removed d", "")
+	reload("an issuer, and a move to another file", "{[e] [portal] [d]}", none)
 	write("2.yaml", "clients:\n  - id: c\n  - {id: f, grants: [wrong]}\n")
-	reload("partly rejected", "removed e")
+	reload("partly rejected", "{[] [] [e]}")
 	if err := os.Remove(filepath.Join(dir, "2.yaml")); err != nil {
 		t.Fatal(err)
 	}
-	reload("removed file", "removed c")
+	reload("removed file", "{[] [] [c]}")
 
 	var many []string
 	for i := range 23 {
 		many = append(many, fmt.Sprint("x", 10+i))
 	}
 	write("3.yaml", "clients:\n  - id: "+strings.Join(many, "\n  - id: "))
-	reload("many", "added "+strings.Join(many[:20], ", ")+" and 3 more")
-	if byVerb, partial := audit.ParseChangedClients(changed[0]); !slices.Equal(byVerb["added"], many[:20]) || !partial {
-		t.Errorf("the audit report would read %v, partial = %t", byVerb, partial)
-	}
+	reload("many", fmt.Sprint(clients.Changes{Added: many}))
 }

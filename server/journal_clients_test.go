@@ -25,8 +25,8 @@ func TestClientsRecordNamesChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.recordClientsLoad(clients.LoadResult{})
-	s.recordClientsLoad(clients.LoadResult{Changed: "added a; removed b"})
-	s.recordClientsLoad(clients.LoadResult{Changed: "edited a", Err: errors.New("line 4")})
+	s.recordClientsLoad(clients.LoadResult{Changed: clients.Changes{Added: []string{"a"}, Removed: []string{"b"}}})
+	s.recordClientsLoad(clients.LoadResult{Changed: clients.Changes{Edited: []string{"a"}}, Err: errors.New("line 4")})
 	if err := s.journal.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestClientsRecordNamesChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r.Event == audit.EventClients {
-			got = append(got, r.Kind+": "+r.ChangedClients())
+			got = append(got, r.Kind+": "+r.DescribeChangedClients())
 		}
 	}
 

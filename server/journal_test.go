@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/mldsa"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -91,4 +92,19 @@ func TestTransitKeys(t *testing.T) {
 		Refresh: config.Refresh{MACKey: "mac"},
 	}
 	expect.Equal(t, "keys", transitKeys(cfg), []string{"es", "github", "mac", "rs"})
+}
+
+func TestJWKSRecordHasPublicKeys(t *testing.T) {
+	t.Parallel()
+	private, err := mldsa.GenerateKey(mldsa.MLDSA44())
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, former := signer.Key{Ring: "pq", KID: "own", Public: private.Public()}, signer.Key{KID: "former", Public: private.Public()}
+
+	r := jwksRecord([]signer.Key{own, former}, []signer.Key{former})
+
+	if keys := r.ParsePublicKeys(); len(keys) != 1 || !private.PublicKey().Equal(keys[0]) {
+		t.Errorf("got public keys %v, want only that of the ring", keys)
+	}
 }

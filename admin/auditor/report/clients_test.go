@@ -26,7 +26,7 @@ func reportOfSteps(steps []string) *report.Report {
 			r.Event, r.Kind, r.Digest = audit.EventClients, words[2], base64.RawURLEncoding.EncodeToString([]byte(words[3]))
 			fingerprint, _ := strconv.ParseUint(words[4], 10, 32)
 			r.Fingerprint = uint32(fingerprint)
-			r.SetChangedClients(strings.Join(words[5:], " "))
+			r.Reason = "clients changed: " + strings.Join(words[5:], " ") // as before 0.22.0
 		}
 		j.add(baseTime.Add(time.Duration(minute)*time.Minute), r)
 	}

@@ -22,6 +22,9 @@ func TestRevokerFollowsVaultsLog(t *testing.T) {
 	ended := func(ms int, user string, flags ...string) audit.Record {
 		return audit.Record{Time: at(ms), User: user, Flags: flags}
 	}
+	revoked := func(ms int, user string, kids ...string) audit.Record {
+		return audit.Record{Time: at(ms), User: user, Flags: []string{all}, RevokedKIDs: kids}
+	}
 	type commands = []audit.Record
 
 	for name, c := range map[string]struct {
@@ -29,6 +32,9 @@ func TestRevokerFollowsVaultsLog(t *testing.T) {
 		commands commands
 		want     string // the revoker of each version
 	}{
+		"overlapping, with kids":   {[]int{0, 50}, commands{revoked(100, "ada", "kid-1"), revoked(300, "bob", "kid-2")}, "ada bob"},
+		"with other kids":          {[]int{0}, commands{revoked(100, "ada", "kid-9")}, "?"},
+		"with its kid, too late":   {[]int{0}, commands{revoked(120_000, "bob", "kid-1")}, "?"},
 		"one after another":        {[]int{0, 200}, commands{ended(100, "ada", all), ended(300, "bob", all)}, "ada bob"},
 		"overlapping":              {[]int{0, 50}, commands{ended(100, "ada", all), ended(300, "bob", all)}, "? ?"},
 		"one change for both":      {[]int{0}, commands{ended(100, "ada", all), ended(300, "bob", "--version=1")}, "?"},
