@@ -1,7 +1,7 @@
 package server
 
 import (
-	"crypto/mldsa"
+	"crypto/ed25519"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -96,15 +96,15 @@ func TestTransitKeys(t *testing.T) {
 
 func TestJWKSRecordHasPublicKeys(t *testing.T) {
 	t.Parallel()
-	private, err := mldsa.GenerateKey(mldsa.MLDSA44())
+	public, _, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	own, former := signer.Key{Ring: "pq", KID: "own", Public: private.Public()}, signer.Key{KID: "former", Public: private.Public()}
+	own, former := signer.Key{Ring: "ed", KID: "own", Public: public}, signer.Key{KID: "former", Public: public}
 
 	r := jwksRecord([]signer.Key{own, former}, []signer.Key{former})
 
-	if keys := r.ParsePublicKeys(); len(keys) != 1 || !private.PublicKey().Equal(keys[0]) {
+	if keys := r.ParsePublicKeys(); len(keys) != 1 || !public.Equal(keys[0]) {
 		t.Errorf("got public keys %v, want only that of the ring", keys)
 	}
 }

@@ -81,7 +81,7 @@ func TestMessagesBesideDataAreTheSameOnATerminal(t *testing.T) {
 	for line, code := range map[string]int{
 		"keys list -o json --config missing.yaml":  clitest.ExitFailed,
 		"client list -o json":                      clitest.ExitOK,
-		"audit tokens -o csv --subject user:alice": clitest.ExitOK,
+		"audit tokens -o csv --subject user:alice": clitest.ExitFailed,
 		"audit report --format csv --period month": clitest.ExitUsage,
 		"audit report --format json --period year": clitest.ExitUsage,
 	} {

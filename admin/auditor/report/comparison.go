@@ -68,9 +68,6 @@ type Comparison struct {
 	AncestorsNote string `json:"-"`
 	// Reason explains why the comparison was skipped or is incomplete.
 	Reason string `json:"why,omitempty"`
-	// Command is a command line that would compare the logs. It is set only if the
-	// comparison was skipped because Vault's audit log is hashed.
-	Command string `json:"command,omitempty"`
 }
 
 // SetComparison adds the result of reconciliation to the report. Reconciliation may reveal

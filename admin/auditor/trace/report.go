@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"crypto"
 	"fmt"
 	"strings"
 	"time"
@@ -55,6 +56,7 @@ type Report struct {
 	// Vault tokens that have none of Signet's policies.
 	MissingPolicy string `json:"-"`
 
+	recordedKey      crypto.PublicKey // from the records; its thumbprint is the subject's kid
 	noteTypes        map[int]noteType // by index in Notes
 	chainBroken      bool             // a hash chain is broken, or some records are unreadable
 	unreadableLines  int              // number of record lines that could not be read
@@ -67,6 +69,7 @@ type Verdict string
 // Trace verdicts.
 const (
 	Signed         Verdict = "signed"
+	Inconclusive   Verdict = "inconclusive"    // Vault signed, but see [Report.Unchecked]
 	ClaimsMismatch Verdict = "not_as_declared" // signed, but the record has different claims
 	Unrecorded     Verdict = "undeclared"      // signed, but not for Signet, or without a matching record
 	NotGenuine     Verdict = "not_genuine"     // header and claims were signed, but this signature is invalid
@@ -79,6 +82,7 @@ const (
 // output.
 var Headlines = map[Verdict]string{
 	Signed:         "SIGNED",
+	Inconclusive:   "INCONCLUSIVE",
 	ClaimsMismatch: "SIGNED, NOT AS RECORDED",
 	Unrecorded:     "SIGNED, POSSIBLY OUTSIDE SIGNET",
 	NotGenuine:     "NOT GENUINE",

@@ -37,7 +37,7 @@ func TestRequesterWithoutRecords(t *testing.T) {
 				b.Requester.Policies = []string{policy}
 				f.sign(noon, b)
 			}
-			want := trace.Signed
+			want := trace.Inconclusive
 			if test.missing != "" {
 				want = trace.Unrecorded
 			}
@@ -99,7 +99,7 @@ func TestLogOfAnotherDevice(t *testing.T) {
 	}{
 		"signatures":                          {other: batches{batchWith("eA==", "jti-1")}},
 		"HMACs":                               {other: batches{hmac}},
-		"both devices":                        {other: batches{batchWith("eA==", "jti-1")}, own: batches{batchWith("eA==", "jti-1")}, want: trace.Signed},
+		"both devices":                        {other: batches{batchWith("eA==", "jti-1")}, own: batches{batchWith("eA==", "jti-1")}, want: trace.Inconclusive},
 		"both devices lack the token":         {other: batches{otherBatch()}, own: batches{otherBatch()}, want: trace.NotFound},
 		"the right device has only HMACs":     {own: batches{hmac}, want: trace.NotFound},
 		"another team sends other parameters": {own: batches{otherTeam}, want: trace.NotFound},

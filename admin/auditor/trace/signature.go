@@ -1,13 +1,16 @@
 package trace
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/internal/jws"
+	"signet/signer"
 	"signet/vaultkeys"
 )
 
@@ -20,6 +23,8 @@ type KeySource func(ctx context.Context) (keys []jose.JSONWebKey, origin string,
 type Check struct {
 	Result CheckResult `json:"result"`
 	Detail string      `json:"detail"` // the key used, or why verification was skipped
+
+	secretKey bool // the token is well-formed, but only Vault has the key that verifies it
 }
 
 // CheckResult is the outcome of a [Check].
@@ -31,6 +36,34 @@ const (
 	SignatureInvalid    CheckResult = "invalid"
 	SignatureNotChecked CheckResult = "not_checked"
 )
+
+// checkSignature verifies the token's signature with the keys that source provides or, failing
+// that, with the key in the records.
+//
+// The recorded key counts only for a token that Vault was asked to sign. Otherwise, anyone who
+// can edit the records could add a key of their own, and make it seem that Signet's key has leaked.
+func (r *Report) checkSignature(ctx context.Context, source KeySource) *Check {
+	check := r.Subject.verifySignature(ctx, source)
+	if check.Result != SignatureNotChecked || r.recordedKey == nil || !r.Found {
+		return check
+	}
+	return r.Subject.verifySignature(ctx, func(context.Context) ([]jose.JSONWebKey, string, error) {
+		return []jose.JSONWebKey{{Key: r.recordedKey, KeyID: r.Subject.KID}}, "the issuance records", nil
+	})
+}
+
+// findKey looks for the subject's public key in a record of the JWKS. The token's kid is part of
+// what Vault signed, so a key with that thumbprint cannot have been substituted.
+func (r *Report) findKey(jwks *Record) {
+	if r.recordedKey != nil || !slices.Contains(jwks.KIDs, r.Subject.KID) {
+		return
+	}
+	for _, key := range jwks.ParsePublicKeys() {
+		if thumbprint, err := vaultkeys.Thumbprint(key); err == nil && thumbprint == r.Subject.KID {
+			r.recordedKey = key
+		}
+	}
+}
 
 // verifySignature verifies the token's signature with the keys that source provides.
 func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check {
@@ -46,6 +79,9 @@ func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check 
 		return &Check{Result: SignatureInvalid, Detail: "malformed JWT: " + err.Error()}
 	}
 
+	if signer.Algorithm(s.Alg).Symmetric() {
+		return &Check{Result: SignatureNotChecked, Detail: s.Alg + " has no public key", secretKey: true}
+	}
 	if source == nil {
 		return notChecked("no public key is available; pass --jwks FILE, or provide a configuration file and a Vault token")
 	}
@@ -69,7 +105,8 @@ func (s *Subject) verifySignature(ctx context.Context, source KeySource) *Check 
 	}
 	for _, key := range candidates {
 		if err = token.Verify(key); err == nil {
-			return &Check{Result: SignatureValid, Detail: fmt.Sprintf("verified with key %s from %s", key.KeyID, origin)}
+			thumbprint, _ := vaultkeys.Thumbprint(key.Key)
+			return &Check{Result: SignatureValid, Detail: fmt.Sprintf("verified with key %s from %s", cmp.Or(key.KeyID, thumbprint), origin)}
 		}
 	}
 

@@ -17,7 +17,8 @@
 # - Changes to a key or CA file alone, or to keys at a URL, because the records hash only the
 #   clients file.
 # - Which entries of a rejected version took effect (docs/clients-reference.md#invalid-entries).
-# - Versions in missing records, so reconcile the logs first.
+# - Versions in missing records, unless you add --vault-log or set auditor.vault_log. Otherwise,
+#   the report says "inconclusive" on stderr, and the script continues.
 set -eu
 
 # With Helm, replicas load the file that the chart renders, so set file to your values.yaml, and
@@ -53,6 +54,10 @@ done < "$work/commits" > "$work/hashes"
 mkdir "$work/nothing" && echo 'clients: []' > "$work/nothing/clients.yaml"
 
 signet audit report --format json --until "$until" "$@" > "$work/report" || status=$?
+# Without Vault's log, the report is inconclusive, but it still lists the versions.
+if [ "$status" = 1 ] && [ "$(jq -r '.comparison.verdict + " " + .summary.chain' "$work/report")" = "not_compared intact" ]; then
+  status=0
+fi
 jq -r --arg since "$since" '.clients_changes
   | if .left_out > 0 then error("too many changes: pass fewer records") else .listed end
   | map({time} + ({state: "loaded", sum: (.loaded, .repeated)[]?}, {state: "rejected", sum: .rejected[]?}))

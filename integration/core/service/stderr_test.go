@@ -80,12 +80,12 @@ var linesBesideReplica = []scriptLine{
 
 // linesAfterReplica run once the logs are complete.
 var linesAfterReplica = []scriptLine{
-	{"audit tokens", 1},
-	{"audit tokens -o json", 1},
+	{"audit tokens --records records.jsonl", 1},
+	{"audit tokens --records records.jsonl -o json", 1},
 	{"audit tokens --records records.jsonl -o csv", 1},
-	{"audit report --records records.jsonl --out report.html", 0},
-	{"audit report --records records.jsonl --format csv", 0},
-	{"audit report --records records.jsonl --format json", 0},
+	{"audit report --out report.html " + bothLogs, 0},
+	{"audit report --format csv " + bothLogs, 0},
+	{"audit report --format json " + bothLogs, 0},
 	{"audit trace token.jwt " + bothLogs, 0},
 	{"audit trace token.jwt -o json " + bothLogs, 0},
 	{"audit reconcile " + bothLogs, 0},

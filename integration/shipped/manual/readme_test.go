@@ -24,7 +24,7 @@ func TestREADME(t *testing.T) {
 	audit := doctest.Read(t, "docs/audit.md")
 	for _, command := range []string{
 		audit.BlockWith(t, "audit trace", "trace -", "trace - "+vaultLog),
-		audit.BlockWith(t, "audit tokens", "--month 2026-11", ""),
+		audit.BlockWith(t, "audit tokens", "--month 2026-11", `--records "$SIGNET_RECORDS"`),
 		audit.BlockWith(t, "audit reconcile", "--since 2026-11-15 --until 2026-11-16", vaultLog),
 		audit.BlockWith(t, "audit report", "--month 2026-11", vaultLog, "/var/lib/signet", ".devstack"),
 	} {

@@ -118,7 +118,7 @@ func TestAuditSamples(t *testing.T) {
 	page.Text = doctest.Replace(t, page.Name, withoutRoot.Replace(page.Text),
 		"--since 2026-11-15 --until 2026-11-16", `--vault-log "$LOG"`,
 		"trace -", `trace --vault-log "$LOG" -`,
-		"--month 2026-11", "")
+		"--month 2026-11", "--records '"+stack.Records(0)+"'")
 
 	for _, title := range []string{"Reconcile the logs", "Trace a token", "List issued tokens"} {
 		t.Run(title, func(t *testing.T) {

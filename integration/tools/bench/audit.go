@@ -53,6 +53,8 @@ type auditRun struct {
 	MinSpeedup float64 `json:"times_jq_at_least,omitempty"`
 
 	args []string // the program and its arguments
+	// inconclusive is set for a trace that, like jq, reads only Vault's log, and so cannot succeed.
+	inconclusive bool
 }
 
 // benchAudit writes an unhashed audit log and matching issuance records, then times each
@@ -77,7 +79,7 @@ func benchAudit(ctx context.Context, megabytes int, progress io.Writer) (*auditR
 	records := filepath.Join(dir, recordsFile)
 	r.Runs = []auditRun{
 		{Name: "jq", args: []string{jq, "-r", jqFilter, log}},
-		{Name: "signet audit trace JTI", MinSpeedup: minTraceSpeedup, args: []string{"bin/signet", "audit", "trace", "--config", config, "--vault-log", log, "--", jti}},
+		{Name: "signet audit trace JTI", MinSpeedup: minTraceSpeedup, inconclusive: true, args: []string{"bin/signet", "audit", "trace", "--config", config, "--vault-log", log, "--", jti}},
 		{Name: "signet audit reconcile", MinSpeedup: minReconcileSpeedup, args: []string{"bin/signet", "audit", "reconcile", "--config", config, "--vault-log", log, "--records", records, "--temp-dir", dir}},
 	}
 	if err := measureInRounds(ctx, r.Runs, progress); err != nil {
@@ -129,7 +131,8 @@ func (r *auditRun) measure(ctx context.Context) error {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	start := time.Now()
-	if err := cmd.Run(); err != nil {
+	err := cmd.Run()
+	if asExpected := r.inconclusive && bytes.Contains(stderr.Bytes(), []byte("signet: inconclusive: ")); err != nil && !asExpected {
 		return fmt.Errorf("running %s: %w\n%s", r.Name, err, stderr.Bytes())
 	}
 	r.Wall = time.Since(start)

@@ -38,7 +38,7 @@ func benchMonth(ctx context.Context, span time.Duration, progress io.Writer) (*m
 	r := &monthResult{Logs: logs, Runs: []auditRun{
 		{Name: "gzip -t", args: slices.Concat([]string{"gzip", "-t"}, logs.paths)},
 		{Name: "signet audit reconcile", args: slices.Concat([]string{"bin/signet", "audit", "reconcile"}, flags)},
-		{Name: "signet audit report --reconcile", args: slices.Concat([]string{"bin/signet", "audit", "report", "--reconcile", "--format", "json"}, flags)},
+		{Name: "signet audit report", args: slices.Concat([]string{"bin/signet", "audit", "report", "--format", "json"}, flags)},
 	}}
 	return r, measureInRounds(ctx, r.Runs, progress)
 }

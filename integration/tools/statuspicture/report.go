@@ -35,7 +35,7 @@ func pictureReport(ctx context.Context) error {
 		}
 	}
 	report := filepath.Join(dir, "report.html")
-	_, err := run(ctx, "bin/signet", "audit", "report", "--config", config, "--vault-log", os.Getenv("SIGNET_VAULT_LOG"), "--reconcile", "--out", report)
+	_, err := run(ctx, "bin/signet", "audit", "report", "--config", config, "--vault-log", os.Getenv("SIGNET_VAULT_LOG"), "--out", report)
 	if err != nil {
 		return err
 	}

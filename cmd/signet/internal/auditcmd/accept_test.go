@@ -18,11 +18,11 @@ func TestMistakesInAcceptFileAreNamed(t *testing.T) {
 	c.accept("Bob", second, "a drill")
 	c.accept("Cy", first+" "+second, "a drill")
 	c.accept("Cy", "jti:of-another-day", "a drill")
-	for line, code := range map[string]int{
-		"reconcile" + march2To4:   clitest.ExitOK,
-		checkReport + march2To4:   clitest.ExitOK,
-		"days --until 2026-03-03": clitest.ExitFound,
-	} {
+	for _, line := range []string{"reconcile" + march2To4, checkReport + march2To4, "days --until 2026-03-03"} {
+		code := clitest.ExitOK
+		if strings.HasPrefix(line, "days") { // last, because the open day then fails the report
+			code = clitest.ExitFound
+		}
 		out := c.audit(code, line)
 		clitest.WantContains(t, out, "accepted:2: the IDs below this line have no approver", "accepted:5: the line has several IDs")
 		wantAbsent(t, out, "accepted:7")

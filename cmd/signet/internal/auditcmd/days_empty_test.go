@@ -149,7 +149,7 @@ func TestTokensKeepsItsRuleForDayWithoutFiles(t *testing.T) {
 	c.delay("signet", march(9, 0), march(9, 0).Add(time.Minute), never)
 	c.deliver(march(11, 3))
 	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+lastMinutes), "files are missing for 2026-03-02;")
-	c.audit(clitest.ExitOK, "tokens --since 2026-03-01T10:00:00Z --until 2026-03-02")
+	c.audit(clitest.ExitOK, "tokens --records logs/*/2026030[1-4]/signet.* --since 2026-03-01T10:00:00Z --until 2026-03-02")
 }
 
 func TestOnlyCompleteCopyClosesLostDay(t *testing.T) {

@@ -27,7 +27,7 @@ func TestReportDoesNotOverwriteConfigurationOrRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	report := func(wantCode int, args ...string) (stderr string) {
-		_, stderr = signet.Run(t, wantCode, append([]string{"audit", "report", "--records", "records*"}, args...)...)
+		_, stderr = signet.Run(t, wantCode, append([]string{"audit", "report", "--records", "records*", "--vault-log", "audit.log"}, args...)...)
 		return stderr
 	}
 

@@ -33,13 +33,13 @@ func TestReportShowsDays(t *testing.T) {
 		}
 		return r.Days
 	}
-	if got := days(clitest.ExitOK); got != nil {
+	if got := days(clitest.ExitFailed); got != nil {
 		t.Errorf("got %+v without auditor.results", got)
 	}
 
 	f.writeFile("signet.yaml", fmt.Sprintf("%s\nauditor: {results: results, since: %s}\n", testutil.ReadFile(t, "signet.yaml"), day(-9).Format(time.RFC3339)))
 	f.writeFile("results", "not a directory")
-	if got := days(clitest.ExitOK); got.Error == "" {
+	if got := days(clitest.ExitFailed); got.Error == "" {
 		t.Errorf("got %+v, want an error", got)
 	}
 	if err := os.Remove("results"); err != nil {
@@ -64,15 +64,15 @@ func TestReportShowsDays(t *testing.T) {
 	}
 	f.writeFile(resultFile(-5), "{") // and the next day has no result
 
-	got := days(clitest.ExitFailed, "--until="+day(-3).Format(time.RFC3339)) // the records begin later
+	got := days(clitest.ExitFound, "--until="+day(-3).Format(time.RFC3339))
 	expect.Equal(t, "Clean", got.Clean, 1)
 	expect.Equal(t, "Accepted", got.Accepted, 1)
 	expect.Equal(t, "Open", got.Open, 3)
 	expect.Equal(t, "Misuse", got.Misuse, 1)
 	expect.Equal(t, "len(NotClean)", len(got.NotClean), 4)
-	clitest.WantContains(t, run(clitest.ExitOK, "html", "--out=report.html"), "Action needed: the nightly audit found possible misuse on 1 day")
+	clitest.WantContains(t, run(clitest.ExitFound, "html", "--out=report.html"), "Action needed: the nightly audit found possible misuse on 1 day")
 	clitest.WantContains(t, string(testutil.ReadFile(t, "report.html")), "Accepted by: ada", resultFile(-5))
-	if csv := run(clitest.ExitOK, "csv"); strings.Contains(csv, "drill") {
+	if csv := run(clitest.ExitFound, "csv"); strings.Contains(csv, "drill") {
 		t.Errorf("the CSV has the days:\n%s", csv)
 	}
 
@@ -121,6 +121,34 @@ func TestAcceptedDayShowsWhatItFound(t *testing.T) {
 
 			clitest.WantContains(t, list, test.want...)
 			clitest.WantContains(t, c.reportOfMarch2(clitest.ExitOK), test.want...)
+		})
+	}
+}
+
+// The logs of March 2 are clean, so only the day's result can fail the report.
+func TestOpenDayFailsTheReport(t *testing.T) {
+	forged := []ledger.Finding{{Kind: reconcile.UndeclaredSignature, ID: "forged"}}
+	accepted := map[string]ledger.Acceptance{"forged": {By: "Ann", Reason: "a drill"}}
+	for name, test := range map[string]struct {
+		day  ledger.Day
+		code int
+	}{
+		"misuse":          {ledger.Day{State: ledger.Open, Verdict: reconcile.Clean, Earlier: forged}, clitest.ExitFound},
+		"inconclusive":    {ledger.Day{State: ledger.Open, Verdict: reconcile.Inconclusive}, clitest.ExitFailed},
+		"failed":          {ledger.Day{State: ledger.Open, Error: "killed"}, clitest.ExitFailed},
+		"not checked yet": {ledger.Day{State: ledger.Open}, clitest.ExitOK},
+		"accepted":        {ledger.Day{State: ledger.Accepted, Verdict: reconcile.Clean, Acceptances: accepted}, clitest.ExitOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCollector(t, 2)
+			c.deliver(march(3, 3))
+			test.day.V, test.day.From, test.day.Checked = ledger.Version, march(2, 0), march(3, 2)
+			text, err := json.Marshal(test.day)
+			c.must(err)
+			c.must(os.MkdirAll("results", 0o700))
+			c.writeFile("results/2026-03-02.json", string(text))
+
+			c.reportOfMarch2(test.code)
 		})
 	}
 }

@@ -18,18 +18,13 @@ func TestReportWarnsAboutExtension(t *testing.T) {
 		"report.csv --format html": {"", "<!DOCTYPE"},
 		"report.csv --format csv":  {"", "period,"},
 	} {
-		args := strings.Fields("audit report --records records* --out " + flags)
+		args := strings.Fields("audit report --records records* --vault-log=audit.log --out " + flags)
 		_, stderr := signet.Run(t, clitest.ExitOK, args...)
 		if strings.Contains(stderr, "warning:") != (c.warning != "") || !strings.Contains(stderr, c.warning) {
 			t.Errorf("%s: got stderr %q, want the warning %q", flags, stderr, c.warning)
 		}
-		if got := string(testutil.ReadFile(t, args[5])); !strings.HasPrefix(got, c.start) {
+		if got := string(testutil.ReadFile(t, args[6])); !strings.HasPrefix(got, c.start) {
 			t.Errorf("%s: got %.20q, want %q", flags, got, c.start)
 		}
 	}
-}
-
-func TestFirstReportExampleReconciles(t *testing.T) {
-	first, _, _ := strings.Cut(newReportCommand().Example, "\n")
-	clitest.WantContains(t, first, " --reconcile ")
 }

@@ -2,7 +2,8 @@ package auditcmd
 
 import (
 	"encoding/json"
-	"html"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -101,7 +102,7 @@ func TestAuditReportRevokedHS256(t *testing.T) {
 	records.Add(time.Now(), audit.Record{Event: audit.EventCanary, Batch: 2, Ring: "hs", KeyVersion: 1, KID: kid})
 
 	path := testutil.TempFile(t, "records.jsonl", records.Text())
-	stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "report", "--config", f.Config, "--records", path, "--format", "json")
+	stdout, _ := signet.Run(t, clitest.ExitFailed, "audit", "report", "--config", f.Config, "--records", path, "--format", "json")
 	var r report.Report
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil {
 		t.Fatalf("parsing output: %v\n%s", err, stdout)
@@ -117,7 +118,7 @@ func TestAuditReportWithoutVault(t *testing.T) {
 	path, _ := newRecordsFile(t)
 	checkKeyAgeNote := func(name string) {
 		t.Helper()
-		stdout, _ := signet.Run(t, clitest.ExitOK, "audit", "report", "--config", f.Config, "--records", path, "--format", "json")
+		stdout, _ := signet.Run(t, clitest.ExitFailed, "audit", "report", "--config", f.Config, "--records", path, "--format", "json")
 		var r report.Report
 		if err := json.Unmarshal([]byte(stdout), &r); err != nil {
 			t.Fatalf("%s: parsing output: %v\n%s", name, err, stdout)
@@ -148,23 +149,44 @@ func TestAuditReportBrokenChain(t *testing.T) {
 	clitest.WantContains(t, string(testutil.ReadFile(t, out)), `role="alert"`)
 }
 
-// If the log is hashed and --reconcile is not set, the report begins by suggesting the
-// command that reconciles the logs.
-func TestAuditReportHashedLog(t *testing.T) {
+func TestAuditReportAlwaysReconciles(t *testing.T) {
 	f := newAuditFixture(t, hashedLog)
 	f.writeLogs()
-	stdout, stderr := signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--out", "the report.html")
-	clitest.WantContains(t, stdout, "reconciliation: not compared\n")
-	const command = "signet audit report --out='the report.html' --records='records*' --vault-log=audit.log --reconcile"
-	clitest.WantContains(t, stderr, "warning: the logs were not reconciled, because Vault's log is hashed. To reconcile them, run:\n  "+command+"\n")
-	page := string(testutil.ReadFile(t, "the report.html"))
-	clitest.WantContains(t, page, "The logs were not compared", html.EscapeString(command))
-	if strings.Index(page, "The logs were not compared") > strings.Index(page, `class="answers"`) {
-		t.Error("the warning appears after the answers")
+	run := func(wantCode int, flags string) (stdout, stderr string) {
+		t.Helper()
+		_ = os.Remove("report.html")
+		stdout, stderr = signet.Run(t, wantCode, strings.Fields("audit report --records records* --out report.html "+flags)...)
+		clitest.WantContains(t, string(testutil.ReadFile(t, "report.html")), "Signet audit report")
+		return stdout, stderr
 	}
 
-	_, stderr = signet.Run(t, clitest.ExitOK, "audit", "report", "--records", "records*", "--vault-log", "audit.log", "--format", "csv")
-	clitest.WantContains(t, stderr, "--format=csv --records='records*' --vault-log=audit.log --reconcile\n")
+	for _, flag := range []string{"", "--reconcile"} {
+		stdout, _ := run(clitest.ExitOK, "--vault-log audit.log "+flag)
+		clitest.WantContains(t, stdout, "reconciliation: clean")
+		_, stderr := run(clitest.ExitFailed, flag)
+		clitest.WantContains(t, stderr, "inconclusive: the logs were not reconciled: Vault's audit log was not provided")
+	}
+	run(clitest.ExitFailed, "--vault-log audit.log --since 2026-02-28")
+
+	f.signUnrecorded("forged") // without a Vault token, it cannot be told from the probe of `signet vault check`
+	f.writeLogs()
+	_, stderr := run(clitest.ExitFailed, "--vault-log audit.log")
+	clitest.WantContains(t, stderr, "these signatures have no issuance record")
+}
+
+// Vault cannot hash values during an outage, which must not cost the user the report.
+func TestAuditReportIsWrittenWhileVaultIsUnavailable(t *testing.T) {
+	f := newAuditFixture(t, hashedLog)
+	f.writeLogs()
+	vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer vault.Close()
+	t.Setenv("VAULT_ADDR", vault.URL)
+	t.Setenv("VAULT_TOKEN", "expired")
+
+	var out strings.Builder
+	signet.Exec(t.Context(), strings.Fields("audit report --records records* --vault-log audit.log --out report.html"), &out, &out)
+
+	clitest.WantContains(t, out.String(), "report.html: 5 tokens")
 }
 
 // If the reporting period has no records, the report must not claim that the chain is
@@ -262,7 +284,9 @@ func TestAuditTokens(t *testing.T) {
 		stdout, _ := signet.Run(t, wantCode, append([]string{"audit", "tokens", "--records", "records*"}, flags...)...)
 		return stdout
 	}
-	list(clitest.ExitUsage, "--audience", "") // simulates an unset shell variable
+	for _, flag := range []string{"--ring", "--client", "--subject", "--audience"} {
+		list(clitest.ExitUsage, flag, "") // simulates an unset shell variable
+	}
 
 	for flags, want := range map[string]int{
 		"":                             6,

@@ -44,7 +44,7 @@ func TestSeenSettingNeedsNoVaultLogForReport(t *testing.T) {
 	c.deliver(march(2, 3))
 	c.configure("vault_log:", "# vault_log:")
 	c.appendTo("signet.yaml", "  seen: [absent.log]\n")
-	c.audit(clitest.ExitOK, "report --format json")
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "report --format json"), `"verdict": "not_compared"`)
 }
 
 func TestSeenSettingSkipsNoUnreadableDirectory(t *testing.T) {

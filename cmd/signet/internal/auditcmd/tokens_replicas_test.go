@@ -98,15 +98,17 @@ func TestTokensWithRecordsNeedsNoConfiguration(t *testing.T) {
 	}
 }
 
-func TestTokensSaysWhenItReadsOnlyThisHost(t *testing.T) {
+func TestTokensFailsIfItReadsOnlyThisHost(t *testing.T) {
 	f := newAuditFixture(t, unhashedLog)
 	f.writeFile("issuance.jsonl", f.records.Text())
 	f.addSettings("audit: {file: issuance.jsonl}")
 
-	for flags, want := range map[string]bool{"": true, "--records issuance.jsonl": false} {
-		_, stderr := signet.Run(t, clitest.ExitOK, strings.Fields("audit tokens "+flags)...)
-		expect.Equal(t, "says so with "+flags, strings.Contains(stderr, "only this host's records"), want)
-	}
+	stdout, stderr := signet.Run(t, clitest.ExitFailed, "audit", "tokens")
+	clitest.WantContains(t, stdout, "jti-4")
+	clitest.WantContains(t, stderr, "tokens may be missing", "name the files to list with --records")
+
+	signet.Run(t, clitest.ExitOK, "audit", "tokens", "--records", "issuance.jsonl")
+	signet.Run(t, clitest.ExitOK, "audit", "tokens", "--jti", "jti-4")
 }
 
 func TestTokensFailsIfNothingNamesTheRecords(t *testing.T) {

@@ -48,7 +48,7 @@ func (o *traceOptions) needsOtherDays(r *trace.Report) bool {
 	if !r.Found {
 		return o.defaults.VaultLog != ""
 	}
-	outsideRecords := r.Verdict == trace.Signed && !r.Recipient.Recorded
+	outsideRecords := r.Verdict == trace.Inconclusive && !r.Recipient.Recorded
 	return outsideRecords && o.defaults.Records != ""
 }
 

@@ -2,7 +2,6 @@ package auditcmd
 
 import (
 	"bytes"
-	"encoding/base64"
 	"fmt"
 	"os"
 	"strings"
@@ -30,9 +29,7 @@ func (a *archivedToken) write(t *testing.T) (token string) {
 	t.Helper()
 	signedAt := time.Date(2026, 3, 10, 23, 59, 0, 0, time.UTC)
 	iat, exp := signedAt.Add(-a.backdated).Unix(), signedAt.Add(a.lifetime).Unix()
-	encode := base64.RawURLEncoding.EncodeToString
-	token = encode([]byte(`{"alg":"EdDSA"}`)) + "." + encode(fmt.Appendf(nil, `{"jti":"the-jti","sid":%q,"iat":%d,"exp":%d}`, a.sid, iat, exp))
-	input := base64.StdEncoding.EncodeToString([]byte(token))
+	token, input, jwks := signForTrace(t, fmt.Sprintf(`{"jti":"the-jti","sid":%q,"iat":%d,"exp":%d}`, a.sid, iat, exp))
 
 	var text bytes.Buffer
 	log := vaultlogtest.New(&text, vaultlogtest.Config{Unhashed: unhashedLog})
@@ -46,6 +43,7 @@ func (a *archivedToken) write(t *testing.T) (token string) {
 			batch.Items[0], batch.Requester.Policies = vaultlogtest.Item{Input: input, Reference: "the-jti"}, a.policies
 			if !a.unrecorded {
 				chain.Add(at, audit.Record{Event: audit.EventToken, JTI: "the-jti", SID: a.sid, IssuedAt: iat, Expiry: exp, Input: input})
+				chain.Add(at, jwks)
 			}
 		case 11:
 			chain.Add(at, audit.Record{Event: audit.EventRevoked, JTI: "the-jti"})
@@ -59,7 +57,7 @@ func (a *archivedToken) write(t *testing.T) (token string) {
 		chain.Lines = nil
 	}
 	testutil.WriteFile(t, "signet.yaml", clitest.ValidConfig+`auditor: {vault_log: "vault-%Y%m%d*", records: "signet-%Y%m%d*"}`+"\n")
-	return token + ".c2ln"
+	return token
 }
 
 func TestTraceWidensItsSearch(t *testing.T) {
@@ -90,7 +88,7 @@ func TestTraceWidensItsSearch(t *testing.T) {
 			token: archivedToken{unrecorded: true, backdated: 8 * oneDay}, args: []string{"token.txt", "--vault-log", "vault-*"},
 			read: "01 to 05; all; 01 to 15; ", want: suspicious,
 		},
-		"a pipe":              {args: []string{"token.txt", "--records", "-"}, read: "all; 01 to 15; ", want: "SIGNED: "},
+		"a pipe":              {args: []string{"token.txt", "--records", "-"}, read: "all; 01 to 15; ", want: "INCONCLUSIVE: "},
 		"flags for both logs": {args: []string{"the-jti", "--vault-log", "vault-*", "--records", "signet-*"}, want: "SIGNED: "},
 		"another requester, and no records": {
 			token: archivedToken{policies: []string{"root"}}, args: []string{"token.txt", "--vault-log", "vault-*", "--records", os.DevNull},
@@ -107,6 +105,8 @@ func TestTraceWidensItsSearch(t *testing.T) {
 			code := clitest.ExitOK
 			if strings.HasPrefix(test.want, suspicious) {
 				code = clitest.ExitFound
+			} else if strings.HasPrefix(test.want, "INCONCLUSIVE") {
+				code = clitest.ExitFailed
 			}
 
 			stdout, stderr := f.trace(code, "", test.args...)

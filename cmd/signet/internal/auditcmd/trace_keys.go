@@ -33,13 +33,11 @@ func (o *traceOptions) keySource(login *cli.OperatorLogin, auditor *auditorLogin
 
 	return func(context.Context) ([]jose.JSONWebKey, string, error) {
 		if readErr != nil {
-			o.jwksErr = fmt.Errorf("reading the keys: %w", readErr)
-			return nil, "", o.jwksErr
+			return nil, "", fmt.Errorf("reading the keys: %w", readErr)
 		}
 		keys, err := parseKeyFile(text)
 		if err != nil {
-			o.jwksErr = fmt.Errorf("%s %w", o.jwks, err)
-			return nil, "", o.jwksErr
+			return nil, "", fmt.Errorf("%s %w", o.jwks, err)
 		}
 		return keys, o.jwks, nil
 	}, nil
@@ -58,7 +56,7 @@ func vaultKeySource(login *cli.OperatorLogin, auditor *auditorLogin) trace.KeySo
 	}
 }
 
-// readVaultKeys returns the public keys of all configured rings.
+// readVaultKeys returns the public keys of all configured rings and profiles.
 func readVaultKeys(ctx context.Context, login *cli.OperatorLogin, auditor *auditorLogin) ([]jose.JSONWebKey, error) {
 	if auditor != nil {
 		return readPublicKeys(ctx, auditor, login.Config)
@@ -74,16 +72,30 @@ func readVaultKeys(ctx context.Context, login *cli.OperatorLogin, auditor *audit
 
 func readPublicKeys(ctx context.Context, conn transit.ReadWriter, cfg *config.Config) ([]jose.JSONWebKey, error) {
 	var keys []jose.JSONWebKey
+	paths := transit.Paths{Mount: cfg.Vault.TransitMount}
 	for i := range cfg.Rings {
 		if cfg.Rings[i].Algorithm.Symmetric() { // HS256 has no public key
 			continue
 		}
-		keyRead, err := vaultkeys.ReadRing(ctx, conn, transit.Paths{Mount: cfg.Vault.TransitMount}, &cfg.Rings[i], time.Now)
+		keyRead, err := vaultkeys.ReadRing(ctx, conn, paths, &cfg.Rings[i], time.Now)
 		if err != nil {
 			return nil, fmt.Errorf("reading ring %s from Vault: %w", cfg.Rings[i].Name, err)
 		}
 		for _, v := range keyRead.ListedVersions {
 			keys = append(keys, jose.JSONWebKey{Key: v.Public, KeyID: v.KID, Algorithm: string(v.Algorithm)})
+		}
+	}
+
+	for i := range cfg.JWTs {
+		p := &cfg.JWTs[i]
+		keyRead, err := vaultkeys.ReadRing(ctx, conn, paths, &vaultkeys.RingConfig{Name: p.Key, Algorithm: p.Algorithm, RSABits: p.RSABits}, time.Now)
+		if err != nil { // it may not have been imported yet, which must not affect other tokens
+			continue
+		}
+		// The third-party service chooses the kid, which may have meant another key before. Without
+		// a kid, a key that does not fit leaves the signature unchecked, rather than invalid.
+		for _, v := range keyRead.ListedVersions {
+			keys = append(keys, jose.JSONWebKey{Key: v.Public, Algorithm: string(v.Algorithm)})
 		}
 	}
 	return keys, nil

@@ -1,20 +1,18 @@
 package auditcmd
 
 import (
-	"bytes"
 	"crypto/ed25519"
-	"crypto/sha256"
-	"encoding/base64"
 	"encoding/json"
 	"strings"
 	"testing"
 
 	"github.com/go-jose/go-jose/v4"
 
-	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
 	"signet/audit/recordstest"
+	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
+	"signet/config"
 	"signet/testutil"
 )
 
@@ -54,10 +52,8 @@ func TestParseKeyFile(t *testing.T) {
 	}
 }
 
-// A key file without a key must not pass an altered token, or hide what the logs show without one.
+// A key file without a key must not pass a token, or hide what the logs show without one.
 func TestTraceWithUnusableKeyFile(t *testing.T) {
-	const failure = "signet: the signature was not checked: "
-	encode := base64.RawURLEncoding.EncodeToString
 	for name, content := range map[string]string{
 		"empty":      "",
 		"error page": "<h1>404 Not Found</h1>",
@@ -66,31 +62,36 @@ func TestTraceWithUnusableKeyFile(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newTraceFixture(t, unhashedLog)
-			args := []string{"-", "--vault-log", f.logPath, "--jwks", testutil.TempFile(t, "keys", content)}
-			altered := strings.TrimSuffix(f.token, "c2ln") + encode(make([]byte, ed25519.SignatureSize))
-			symmetricInput := encode([]byte(`{"alg":"HS256"}`)) + "." + encode([]byte(`{"jti":"hs"}`))
-			var symmetricLog bytes.Buffer
-			err := vaultlogtest.New(&symmetricLog, vaultlogtest.Config{Unhashed: unhashedLog}).Write(vaultlogtest.Batch{
-				Time: march(1, 12), Key: "hs", Version: 1, Items: []vaultlogtest.Item{{Input: base64.StdEncoding.EncodeToString([]byte(symmetricInput))}},
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			args := []string{"-", "--vault-log", f.logPath, "--jwks", testutil.TempFile(t, "keys", content), "--records"}
+			intent, _, _ := strings.Cut(string(testutil.ReadFile(t, f.recordPath)), "\n")
+			withoutKey := testutil.TempFile(t, "old-records", intent+"\n")
 			otherRecords := recordstest.Chain{Replica: "signet-2"}
 			otherRecords.Add(march(1, 11), audit.Record{Event: audit.EventStart})
 			otherRecords.Add(march(1, 13), audit.Record{Event: audit.EventStop})
 
-			stdout, stderr := f.trace(clitest.ExitFailed, altered, args...)
-			clitest.WantContains(t, stdout, "SIGNED: ")
-			clitest.WantContains(t, stderr, failure)
+			_, stderr := f.trace(clitest.ExitFailed, f.token, append(args, withoutKey)...)
+			clitest.WantContains(t, stderr, "signet: inconclusive: the signature was not checked: ")
 
-			// A jti and an HS256 token need no public key.
-			f.trace(clitest.ExitOK, "-jti", args...)
-			f.trace(clitest.ExitOK, symmetricInput+"."+encode(make([]byte, sha256.Size)),
-				append(args, "--vault-log", testutil.TempFile(t, "hs.log", symmetricLog.Bytes()))...)
-
-			// Exit code 1 would mean that Vault did not sign it.
-			f.trace(clitest.ExitFound, altered, append(args, "--records", testutil.TempFile(t, "records", otherRecords.Text()))...)
+			f.trace(clitest.ExitOK, "-jti", append(args, withoutKey)...) // which needs no public key
+			f.trace(clitest.ExitFound, f.token, append(args, testutil.TempFile(t, "records", otherRecords.Text()))...)
 		})
+	}
+}
+
+// The third-party service chooses a profile's kid, so its keys must fit any kid.
+func TestTraceReadsKeysOfProfiles(t *testing.T) {
+	f := clitest.NewDeployment(t)
+	f.Vault.CreateKey("github-app", "ecdsa-p256")
+	testutil.WriteFile(t, f.Config, string(testutil.ReadFile(t, f.Config))+
+		"jwts: [{name: a, key: github-app, algorithm: ES256, claims: {iss: a}}, {name: b, key: absent, imported: true, claims: {iss: b}}]\n")
+	cfg, err := config.Load(f.Config)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	keys, err := readVaultKeys(t.Context(), cli.AsOperator(newTraceCommand(), cfg), nil)
+
+	if err != nil || len(keys) != 2 || keys[1].KeyID != "" {
+		t.Errorf("got keys %+v and error %v, want the ring's key, and the profile's without a kid", keys, err)
 	}
 }

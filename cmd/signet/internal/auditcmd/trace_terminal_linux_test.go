@@ -25,14 +25,12 @@ import (
 // shows an export of that key.
 type signedFixture struct {
 	*traceFixture
-
-	key ed25519.PrivateKey
 }
 
 func newSignedFixture(t *testing.T) *signedFixture {
 	t.Helper()
-	f := &signedFixture{newTraceFixture(t, unhashedLog), ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}
-	public, err := json.Marshal(jose.JSONWebKey{Key: f.key.Public(), KeyID: "k1"})
+	f := &signedFixture{newTraceFixture(t, unhashedLog)}
+	public, err := json.Marshal(jose.JSONWebKey{Key: traceKey.Public()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,12 +39,11 @@ func newSignedFixture(t *testing.T) *signedFixture {
 	testutil.WriteFile(t, "keys.json", public)
 	testutil.WriteFile(t, "audit.log", export+string(testutil.ReadFile(t, f.logPath)))
 	testutil.WriteFile(t, "records", testutil.ReadFile(t, f.recordPath))
-	f.token = f.sign(strings.TrimSuffix(f.token, ".c2ln"))
 	return f
 }
 
 func (f *signedFixture) sign(input string) string {
-	return input + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(f.key, []byte(input)))
+	return input + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(traceKey, []byte(input)))
 }
 
 // altered returns the fixture's token with other claims, and its signing input.
@@ -89,7 +86,7 @@ func TestTraceScreenKeepsTheVerdictAndWarnings(t *testing.T) {
 		"forged with the key": {
 			subject: func(f *signedFixture) string { _, input := f.altered("-jti", "admin"); return f.sign(input) },
 			code:    clitest.ExitFailed,
-			shown:   append(unlogged, "valid, verified with key k1", "Vault's audit log: from"),
+			shown:   append(unlogged, "valid, verified with key", "Vault's audit log: from"),
 			dropped: []string{repeated},
 		},
 		"unknown": {

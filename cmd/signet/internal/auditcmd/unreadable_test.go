@@ -46,7 +46,7 @@ func TestUnreadableDirectoryStopsNoCommand(t *testing.T) {
 	c.addUnreadable(".snapshots")
 	const warning = "cannot search logs/.snapshots"
 	clitest.WantContains(t, c.audit(clitest.ExitFound, auditMarch1), id, warning)
-	clitest.WantContains(t, c.audit(clitest.ExitOK, "tokens"+march1), "jti-1", warning)
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+march1), "jti-1", warning)
 	clitest.WantContains(t, c.audit(clitest.ExitOK, "trace jti-1"), "SIGNED", warning)
 }
 

@@ -1,0 +1,100 @@
+package auditcmd
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"signet/admin/auditor/audithash"
+	"signet/admin/auditor/ledger"
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/reconcile"
+	"signet/cmd/signet/internal/cli"
+)
+
+// checkComplete returns an error unless Vault's log shows that the records, which begin at first,
+// have every token of the period.
+//
+// It ignores auditor.replicas, because today's replicas need not have run in the period, and
+// auditor.seen, because a token that was signed outside Vault was not issued.
+func (o *tokensOptions) checkComplete(cmd *cobra.Command, first time.Time) error {
+	c := comparisonOptions{auditSources: auditSources{device: audithash.DefaultDevice}}
+	c.loadDefaults(cmd, o.cfg)
+	c.findRecords(o.cfg.Audit)
+	if !c.hasVaultLog() {
+		return errors.New("tokens may be missing, because only Vault's audit log shows whether these are the records of all replicas, and auditor.vault_log is not set; " +
+			"run the command on the audit host, or name the files to list with --records")
+	}
+	c.roles = c.defaults.Roles
+	if !cli.IsMissing(c.defaults.Accept) {
+		c.accept.path = c.defaults.Accept
+	}
+
+	var days []*ledger.Day
+	if c.defaults.Results != "" {
+		days, _ = ledger.Load(c.defaults.Results, c.defaults.Since, time.Now()) // without results, every day is reconciled
+	}
+	periods := notClosed(o.span, first, days)
+	if len(periods) == 0 {
+		return nil
+	}
+
+	auditor, stop := startAuditorLogin(cmd, o.cfg)
+	defer stop()
+	for _, c.span = range periods {
+		var result *reconcile.Result
+		err := c.retryIfArchived(cmd, func() (selection, error) {
+			files, err := c.selectDays(cmd, c.span, oneDay, c.readAfter())
+			if err != nil {
+				return files, err
+			}
+			reconcileCfg, err := c.reconcileConfig(cmd, o.cfg, auditor, files)
+			if err == nil {
+				result, err = runWithLessMemory(cmd, reconcileCfg)
+			}
+			return files, err
+		})
+		if err != nil {
+			return fmt.Errorf("tokens may be missing: %w", err)
+		}
+
+		doubts := slices.DeleteFunc(result.Findings, func(f reconcile.Finding) bool { return !mayHideTokens(f.Kind) })
+		if len(doubts) > 0 {
+			return withCauses(errors.New("tokens may be missing, because the records could not be shown to agree with Vault's audit log; for details, run `signet audit reconcile` for the same days"), doubts)
+		}
+	}
+	return nil
+}
+
+// mayHideTokens reports whether a finding casts doubt on a list of tokens. A change in Vault, which
+// is likely during an incident, does not.
+func mayHideTokens(k reconcile.Kind) bool {
+	return k.IndicatesMismatch() || !k.IndicatesMisuse() || k == reconcile.BrokenChain || k == reconcile.BadRecord
+}
+
+// notClosed returns the parts of the period that no closed day covers. The period's ends may be
+// zero. Without a start, it begins with the first record.
+func notClosed(period logscan.Span, first time.Time, days []*ledger.Day) (parts []logscan.Span) {
+	start := period.From
+	if start.IsZero() {
+		start = first
+	}
+	for _, d := range days {
+		inPeriod := d.End().After(start) && (period.To.IsZero() || d.From.Before(period.To))
+		if d.State == ledger.Open || !inPeriod {
+			continue
+		}
+		if d.From.After(start) {
+			parts = append(parts, logscan.Span{From: period.From, To: d.From})
+		}
+		start, period.From = d.End(), d.End()
+	}
+
+	if period.To.IsZero() || start.Before(period.To) {
+		parts = append(parts, period)
+	}
+	return parts
+}

@@ -1,0 +1,57 @@
+package auditcmd
+
+import (
+	"testing"
+	"time"
+
+	"signet/admin/auditor/ledger"
+	"signet/admin/auditor/logscan"
+	"signet/cmd/signet/internal/clitest"
+	"signet/testutil/expect"
+)
+
+func TestTokensChecksThatListIsComplete(t *testing.T) {
+	c := newCollector(t, 4)
+	c.appendTo("signet.yaml", "  replicas: [signet-1, added-later]\n")
+	id, _ := c.forge(march(3, 5)) // as by a replica whose records have not arrived
+	c.deliver(march(5, 3))
+
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+march2To4), "jti-4", "tokens may be missing", "cause: ")
+	wantAbsent(t, c.audit(clitest.ExitOK, "tokens --since 2026-03-02 --until 2026-03-03"), "added-later")
+	c.audit(clitest.ExitOK, "tokens --records logs/*/*/signet.*"+march2To4)
+
+	c.accept("Ann", id, "a drill")
+	c.audit(clitest.ExitOK, "tokens"+march2To4)
+}
+
+func TestTokensReliesOnClosedDays(t *testing.T) {
+	c := newCollector(t, 4)
+	c.night(5, clitest.ExitOK, "clean clean clean clean")
+	wantAbsent(t, c.audit(clitest.ExitOK, "tokens"+march2To4), "auditor.vault_log")
+}
+
+func TestNotClosed(t *testing.T) {
+	t.Parallel()
+	days := []*ledger.Day{
+		{From: march(1, 10), State: ledger.Clean},
+		{From: march(2, 0), State: ledger.Open},
+		{From: march(3, 0), State: ledger.Accepted},
+		{From: march(4, 0), State: ledger.Clean},
+	}
+	second, rest := logscan.Span{From: march(2, 0), To: march(3, 0)}, logscan.Span{From: march(5, 0)}
+
+	for name, c := range map[string]struct {
+		period logscan.Span
+		first  time.Time
+		want   []logscan.Span
+	}{
+		"within closed days":         {period: logscan.Span{From: march(3, 5), To: march(4, 5)}},
+		"to the end of a closed day": {period: logscan.Span{From: march(3, 0), To: march(5, 0)}},
+		"within an open day":         {period: logscan.Span{From: march(2, 1), To: march(2, 2)}, want: []logscan.Span{{From: march(2, 1), To: march(2, 2)}}},
+		"no period":                  {first: march(1, 10), want: []logscan.Span{second, rest}},
+		"older records":              {first: march(1, 9), want: []logscan.Span{{To: march(1, 10)}, second, rest}},
+		"newer records":              {first: march(6, 0), want: []logscan.Span{{}}},
+	} {
+		expect.Equal(t, name, notClosed(c.period, c.first, days), c.want)
+	}
+}
