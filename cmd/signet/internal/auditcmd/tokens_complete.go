@@ -10,17 +10,19 @@ import (
 
 	"signet/admin/auditor/audithash"
 	"signet/admin/auditor/ledger"
+	"signet/admin/auditor/logmerge"
 	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/reconcile"
+	"signet/admin/auditor/records"
 	"signet/cmd/signet/internal/cli"
 )
 
-// checkComplete returns an error unless Vault's log shows that the records, which begin at first,
-// have every token of the period.
+// checkComplete returns an error unless Vault's log shows that the listed records have every
+// token of the period, up to the time when the listing started.
 //
 // It ignores auditor.replicas, because today's replicas need not have run in the period, and
 // auditor.seen, because a token that was signed outside Vault was not issued.
-func (o *tokensOptions) checkComplete(cmd *cobra.Command, first time.Time) error {
+func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Coverage, started time.Time) error {
 	c := comparisonOptions{auditSources: auditSources{device: audithash.DefaultDevice}}
 	c.loadDefaults(cmd, o.cfg)
 	c.findRecords(o.cfg.Audit)
@@ -37,7 +39,7 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, first time.Time) error
 	if c.defaults.Results != "" {
 		days, _ = ledger.Load(c.defaults.Results, c.defaults.Since, time.Now()) // without results, every day is reconciled
 	}
-	periods := notClosed(o.span, first, days)
+	periods := notClosed(o.span, listed.Records.From, days)
 	if len(periods) == 0 {
 		return nil
 	}
@@ -65,8 +67,28 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, first time.Time) error
 		if len(doubts) > 0 {
 			return withCauses(errors.New("tokens may be missing, because the records could not be shown to agree with Vault's audit log; for details, run `signet audit reconcile` for the same days"), doubts)
 		}
+		if arrivedLater(listed, &result.Summary.Coverage, c.span, started) {
+			return errors.New("tokens may be missing, because the reconciliation found records that the list lacks; if they have just arrived, run the command again, and otherwise name their files with --records")
+		}
 	}
 	return nil
+}
+
+// arrivedLater reports whether the reconciliation of a period has read records that the listing
+// lacked, although they were written well before the listing started.
+func arrivedLater(listed, reconciled *logmerge.Coverage, period logscan.Span, started time.Time) bool {
+	ends := map[string]time.Time{}
+	for _, r := range listed.Active(logscan.Span{}) {
+		ends[r.Name] = r.To
+	}
+
+	due := started.Add(-logscan.MaxSilence)
+	if !period.To.IsZero() && period.To.Before(due) {
+		due = period.To
+	}
+	return slices.ContainsFunc(reconciled.Active(logscan.Span{From: period.From, To: due}), func(r records.Replica) bool {
+		return ends[r.Name].Before(due) && ends[r.Name].Before(r.To)
+	})
 }
 
 // mayHideTokens reports whether a finding casts doubt on a list of tokens. A change in Vault, which

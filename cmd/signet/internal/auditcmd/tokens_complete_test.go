@@ -30,6 +30,17 @@ func TestTokensReliesOnClosedDays(t *testing.T) {
 	wantAbsent(t, c.audit(clitest.ExitOK, "tokens"+march2To4), "auditor.vault_log")
 }
 
+// The reconciliation reads the files again, so it must not vouch for lines that the list lacked.
+func TestTokensNoticesRecordsThatArriveMeanwhile(t *testing.T) {
+	c := newCollector(t, 2)
+	c.delay("signet", march(2, 11), never, march(3, 4))
+	c.deliver(march(3, 3))
+
+	out := c.interrupt(clitest.ExitFailed, "tokens --since 2026-03-02 --until 2026-03-02T00:01:00Z", "hash chains", func(string) { c.deliver(march(3, 5)) })
+
+	clitest.WantContains(t, out, "found records that the list lacks")
+}
+
 func TestNotClosed(t *testing.T) {
 	t.Parallel()
 	days := []*ledger.Day{
