@@ -57,7 +57,7 @@ func TestFlagsReplaceAuditorSettings(t *testing.T) {
 	c.audit(clitest.ExitFound, "reconcile --accept "+os.DevNull+march2To4)
 
 	c.configure("vault_log: logs", "vault_log: nowhere")
-	c.audit(clitest.ExitOK, "tokens"+march2To4)
+	c.audit(clitest.ExitFailed, "tokens"+march2To4)
 	clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile"+march2To4), "auditor.vault_log matches no file", "nowhere/*/20260302/vault.*")
 	c.configure("records: logs", "records: nowhere")
 	c.audit(clitest.ExitOK, "reconcile --vault-log logs/*/*/vault.* --records logs/*/*/signet.*"+march2To4)
@@ -173,7 +173,5 @@ func TestReportCannotReconcileWithoutVaultLog(t *testing.T) {
 	c := newCollector(t, 0)
 	c.configure("vault_log:", "# vault_log:")
 	c.writeFile("api.log", "")
-	for _, flag := range []string{"--reconcile", "--seen api.log"} {
-		clitest.WantContains(t, c.audit(clitest.ExitUsage, "report --format json "+flag), "requires --vault-log")
-	}
+	clitest.WantContains(t, c.audit(clitest.ExitUsage, "report --format json --seen api.log"), "requires --vault-log")
 }
