@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/ed25519"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -13,6 +14,9 @@ import (
 
 	"signet/audit/journal"
 	"signet/config"
+	"signet/signer"
+	"signet/testutil/expect"
+	"signet/vaultkeys"
 )
 
 // When root creates the journal file, the file is handed over to the directory's owner, who
@@ -77,5 +81,30 @@ func TestJWKSStamp(t *testing.T) {
 		if changed := newJWKSStamp(c.etag, c.at) != recorded; changed != c.changed {
 			t.Errorf("%s: changed = %v, want %v", name, changed, c.changed)
 		}
+	}
+}
+
+func TestTransitKeys(t *testing.T) {
+	t.Parallel()
+	cfg := &config.Config{
+		Rings:   []vaultkeys.RingConfig{{Name: "es"}, {Name: "rs"}},
+		JWTs:    []signer.Profile{{Name: "a", Key: "github"}, {Name: "b", Key: "github"}},
+		Refresh: config.Refresh{MACKey: "mac"},
+	}
+	expect.Equal(t, "keys", transitKeys(cfg), []string{"es", "github", "mac", "rs"})
+}
+
+func TestJWKSRecordHasPublicKeys(t *testing.T) {
+	t.Parallel()
+	public, _, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, former := signer.Key{Ring: "ed", KID: "own", Public: public}, signer.Key{KID: "former", Public: public}
+
+	r := jwksRecord([]signer.Key{own, former}, []signer.Key{former})
+
+	if keys := r.ParsePublicKeys(); len(keys) != 1 || !public.Equal(keys[0]) {
+		t.Errorf("got public keys %v, want only that of the ring", keys)
 	}
 }
