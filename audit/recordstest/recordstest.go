@@ -30,6 +30,19 @@ func (c *Chain) Add(at time.Time, r audit.Record) audit.Record {
 	return r
 }
 
+// HeadFor returns the head that a replica sends with the given signing input, or "" unless the
+// last record is that input's intent record.
+func (c *Chain) HeadFor(input string) string {
+	if len(c.Lines) == 0 {
+		return ""
+	}
+	last := c.Lines[len(c.Lines)-1]
+	if !strings.Contains(last, `"input":"`+input+`"`) {
+		return ""
+	}
+	return audit.FormatHead(sha256.Sum256([]byte(last)))
+}
+
 // Restart starts a new chain, as a replica does when it has no existing record file.
 func (c *Chain) Restart() { c.Seq, c.lastHash = 0, "" }
 

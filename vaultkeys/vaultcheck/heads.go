@@ -47,7 +47,7 @@ func (h Heads) Explain() (detail, advice string) {
 	case HeadsLogged:
 		return "Vault is configured to log heads (X-Correlation-Id) unhashed", reconcile
 	case HeadsNotLogged:
-		return "Vault does not log heads (X-Correlation-Id) unhashed, so edits of the issuance records can go unnoticed",
+		return "Vault does not log heads (X-Correlation-Id) unhashed, so the audit cannot prove that the issuance records are unedited",
 			"run `vault write " + auditedHeaders + "/X-Correlation-Id hmac=false` in the root namespace (docs/vault.md#make-vault-log-heads)"
 	case HeadsUnknown:
 	}

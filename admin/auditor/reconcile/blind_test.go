@@ -141,7 +141,6 @@ func (*witness) Finish(*vaultlog.Stats, *records.Summary) {}
 // From the first outcome of the period to its last head, no record can be changed or removed.
 func TestBlindEditIsNeverClean(t *testing.T) {
 	w := newWorld(hashedLog)
-	w.logsHeads = true
 	w.start("r1")
 	w.start("r2")
 

@@ -28,9 +28,9 @@ func (v *vaultChanges) evaluateTarget(e *vaultlog.Entry, path string) {
 	}
 }
 
-// noteAncestors names the ancestors from which the log has no entry in the audit period. A
-// single ancestor may just have been idle. If all seem idle, the log is probably limited to
-// Signet's namespace, which is a caveat.
+// noteAncestors names the ancestors from which the log has no entry in the audit period. That is
+// no finding, because they may just have been idle. `signet audit check` shows that the root's
+// entries arrive.
 func (s *Summary) noteAncestors(all []vaultlog.Ancestor, notes *notes) {
 	var names []string
 	for _, a := range all {
@@ -43,14 +43,9 @@ func (s *Summary) noteAncestors(all []vaultlog.Ancestor, notes *notes) {
 		}
 	}
 
-	note := "Vault's audit log has no entry from " + strings.Join(names, " or ") +
-		" in this period; if entries were left out, an administrator there could have moved the keys and signed unnoticed (see docs/namespaces.md)"
-	switch len(names) {
-	case 0:
-	case len(all):
-		s.Caveat = strings.TrimSuffix(note+". "+s.Caveat, ". ")
-	default:
-		s.AncestorsNote = note
-		notes.add(note)
+	if len(names) > 0 {
+		s.AncestorsNote = "Vault's audit log has no entry from " + strings.Join(names, " or ") +
+			" in this period; if entries were left out, an administrator there could have moved the keys and signed unnoticed (see docs/namespaces.md)"
+		notes.add(s.AncestorsNote)
 	}
 }

@@ -219,8 +219,8 @@ func TestSigningWithUnconfiguredKey(t *testing.T) {
 		"rejected":                 {edit: func(e *entry) { e.err = "permission denied" }},
 		"failed":                   {edit: func(e *entry) { e.items[0].failed = true }},
 		"another team":             {edit: func(e *entry) { e.sender = otherTeam }},
-		"token file":               {edit: func(*entry) {}, tokenFile: true, want: notEvaluated},
-		"token file, another team": {edit: func(e *entry) { e.sender = otherTeam }, tokenFile: true},
+		"token file":               {edit: func(*entry) {}, tokenFile: true, want: slices.Repeat(notEvaluated, 2)},
+		"token file, another team": {edit: func(e *entry) { e.sender = otherTeam }, tokenFile: true, want: notEvaluated}, // for the unknown roles
 	} {
 		w := worldWith(hashedLog, func(w *world) {
 			e := w.signUndeclared(ring)
@@ -277,37 +277,31 @@ func TestRoleID(t *testing.T) {
 	}
 }
 
-func TestUncheckedIdentitiesQualifyVerdict(t *testing.T) {
-	w := worldWith(hashedLog, noEvent)
-	if got := w.compare(t).summary.Caveat; got != "" {
-		t.Errorf("with known roles: got the caveat %q", got)
-	}
-	cfg := w.config()
+func TestUncheckedIdentitiesAreInconclusive(t *testing.T) {
+	cfg := worldWith(hashedLog, noEvent).config()
 	cfg.OwnRoles = nil
-	got := compare(t, cfg, t.TempDir()).summary
-	expect.Equal(t, "Verdict", got.Verdict, reconcile.Clean)
-	if want := "--role"; !strings.Contains(got.Caveat, want) {
-		t.Fatalf("Caveat = %q, want it to contain %q", got.Caveat, want)
+	got := compare(t, cfg, t.TempDir())
+	got.wantKinds(t, "unknown roles", reconcile.NotEvaluated)
+	if want := "--role"; !t.Failed() && !strings.Contains(got.findings[0].Description, want) {
+		t.Errorf("got %q, want it to contain %q", got.findings[0].Description, want)
 	}
-	expect.Equal(t, "Notes[0]", got.Notes[0], got.Caveat)
 }
 
-func TestLogThatEndsEarlyQualifiesVerdict(t *testing.T) {
+func TestLogThatEndsEarlyIsInconclusive(t *testing.T) {
 	w := saltWorld(hashedLog, noEvent, ring)
 	for name, c := range map[string]struct {
 		from, to int
 		until    time.Time
-		want     bool
+		want     reconcile.Verdict
 	}{
-		"ends early":                             {to: 4, want: true},
-		"starts late":                            {from: 4, to: 8},
-		"with --until, which makes it a finding": {to: 4, until: w.entries[7].time},
+		"ends early":          {to: 4, want: reconcile.Inconclusive},
+		"ends before --until": {to: 4, until: w.entries[7].time, want: reconcile.Inconclusive},
+		"ends after --until":  {to: 4, until: w.entries[2].time, want: reconcile.Clean},
+		"starts late":         {from: 4, to: 8, want: reconcile.Clean},
 	} {
 		cfg := w.configWithLogs(t, w.logPart(ourSalt, c.from, c.to))
 		cfg.Until = c.until
-		if got := compare(t, cfg, t.TempDir()).summary.Caveat; strings.Contains(got, "audit log ends") != c.want {
-			t.Errorf("%s: got the caveat %q, want one about the log's end = %t", name, got, c.want)
-		}
+		expect.Equal(t, name, compare(t, cfg, t.TempDir()).summary.Verdict, c.want)
 	}
 }
 

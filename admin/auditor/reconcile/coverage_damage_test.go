@@ -116,6 +116,7 @@ func TestOverwrittenSignatures(t *testing.T) {
 		// precede and follow the removed signatures.
 		files func(before, after string) []string
 		want  reconcile.Verdict
+		atEnd bool // the log ends early, which is not damage
 	}{
 		"lines removed": {
 			files: func(before, after string) []string { return []string{before + after} },
@@ -139,11 +140,13 @@ func TestOverwrittenSignatures(t *testing.T) {
 		},
 		"NUL bytes at the end of the last file": {
 			files: func(before, _ string) []string { return []string{before + nulBytes} },
-			want:  reconcile.Clean,
+			want:  reconcile.Inconclusive,
+			atEnd: true,
 		},
 		"NUL bytes at the end of both audit devices' logs": {
 			files: func(before, _ string) []string { return []string{before + nulBytes, before + nulBytes} },
-			want:  reconcile.Clean,
+			want:  reconcile.Inconclusive,
+			atEnd: true,
 		},
 	} {
 		forEachForm(t, func(t *testing.T, form logForm) {
@@ -173,7 +176,7 @@ func TestOverwrittenSignatures(t *testing.T) {
 			}
 
 			wantDamaged := 0
-			if c.want == reconcile.Inconclusive { // in this test, only damage leads to that verdict
+			if c.want == reconcile.Inconclusive && !c.atEnd {
 				wantDamaged = 1
 			}
 			if n := got.summary.Findings[reconcile.DamagedLog]; n != wantDamaged {

@@ -103,7 +103,6 @@ func TestVerdictDoesNotDependOnDelivery(t *testing.T) {
 		for seed := range seeds {
 			random := rand.New(rand.NewPCG(seed, 0))
 			w := worldWith(hashedLog, func(w *world) {
-				w.logsHeads = true
 				w.logOutAndIn(random)
 				history.event(w)
 			})

@@ -100,7 +100,7 @@ func TestRecordsOutsideLogSpan(t *testing.T) {
 	w.advance(9 * time.Second)
 	issueUnsigned() // within the 10-second margin
 	w.advance(20 * time.Second)
-	issueUnsigned() // the only finding
+	issueUnsigned() // the only misuse
 	w.advance(20 * time.Second)
 	issueUnsigned()              // within the margin
 	w.issueTokens("r1", ring, 1) // the last entry in the audit log
@@ -108,7 +108,7 @@ func TestRecordsOutsideLogSpan(t *testing.T) {
 	issueUnsigned()
 
 	got := w.compare(t)
-	got.wantKinds(t, "outside the log", reconcile.UnsignedRecord)
+	got.wantKinds(t, "outside the log", reconcile.UnsignedRecord, reconcile.NotEvaluated)
 	got.wantNote(t, "outside the log", "4 issued tokens are outside the span")
 	if got.summary.NotCovered != 4 {
 		t.Errorf("got %d uncovered records, want 4", got.summary.NotCovered)
@@ -267,7 +267,7 @@ func TestSigningIdentities(t *testing.T) {
 	}{
 		"only the issuer role is Signet's": {ownRoles: []reconcile.OwnRole{{Name: "signet-issuer"}}, want: kinds{reconcile.OtherLogin, reconcile.OtherLogin}},
 		"the agent role is also Signet's":  {ownRoles: []reconcile.OwnRole{{Name: "signet-issuer"}, {Name: "agent"}}, want: kinds{reconcile.OtherLogin}},
-		"Signet's roles are unknown":       {},
+		"Signet's roles are unknown":       {want: notEvaluated},
 	} {
 		cfg := w.config()
 		cfg.OwnRoles = c.ownRoles
@@ -483,9 +483,9 @@ func TestMissingRecords(t *testing.T) {
 // signed the canaries.
 func TestRewrittenRecords(t *testing.T) {
 	forEachForm(t, func(t *testing.T, form logForm) {
-		w := worldWith(form, noEvent)
+		w := worldWith(form, noEvent).dropHeads()
 		w.rewrite(1, editRecord)
-		got := w.compare(t)
+		got := w.compare(t).ignoringHeads()
 		got.wantKinds(t, "recomputed", slices.Repeat(kinds{reconcile.BrokenAnchor}, 6)...)
 		timeline := reconcile.Timeline(got.findings)
 		if len(timeline) != 1 {
@@ -574,7 +574,6 @@ func TestWithoutVault(t *testing.T) {
 	cfg.Hasher = nil
 	got := compare(t, cfg, t.TempDir())
 	got.wantKinds(t, "hashed, no Vault")
-	got.wantNote(t, "hashed, no Vault", "6 canaries (test signatures) carry record hashes that only Vault can verify")
 	cfg = hashedWorld.config()
 	cfg.Hasher = brokenHasher{}
 	got = compare(t, cfg, t.TempDir())

@@ -15,7 +15,6 @@ import (
 // another, each at its own address.
 func worldWithStarts(starts, names int) *world {
 	w := newWorld(hashedLog)
-	w.logsHeads = true
 	for i := range starts {
 		name := fmt.Sprint("pod-", i%names)
 		login := vaultlogtest.Identity{Accessor: fmt.Sprint(i), Address: fmt.Sprintf("10.1.%d.%d", i/256, i%256)}

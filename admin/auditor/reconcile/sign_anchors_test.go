@@ -37,11 +37,11 @@ func TestUncheckedAnchors(t *testing.T) {
 		"unhashed": {form: unhashedLog, change: func(_ *world, cfg *reconcile.Config) { cfg.Hasher = brokenHasher{} }, checked: anchors},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := worldWith(c.form, noEvent)
+			w := worldWith(c.form, noEvent).dropHeads()
 			cfg := w.config()
 			c.change(w, &cfg)
 
-			got := compare(t, cfg, t.TempDir())
+			got := compare(t, cfg, t.TempDir()).ignoringHeads()
 			got.wantKinds(t, name, c.want...)
 			s := &got.summary
 			expect.Equal(t, "AnchorsChecked", s.AnchorsChecked, c.checked)
@@ -96,5 +96,5 @@ func TestAnchorWithoutReference(t *testing.T) {
 		e := w.sign(b)
 		e.items = e.items[1:]
 		w.recordOutcome(b, audit.OutcomeDiscarded, audit.OutcomeIssued)
-	}).compare(t).wantKinds(t, "shifted", reconcile.BrokenAnchor)
+	}).dropHeads().compare(t).ignoringHeads().wantKinds(t, "shifted", reconcile.BrokenAnchor)
 }

@@ -229,7 +229,6 @@ func TestRequestRepeatedByProxyIsUndeclared(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			forEachForm(t, func(t *testing.T, form logForm) {
 				worldWith(form, func(w *world) {
-					w.logsHeads = true
 					b := w.recordIntents("r1", w.newToken(ring))
 					w.sign(b)
 					w.advance(time.Second)

@@ -35,7 +35,7 @@ func TestDerivationFromAnotherAddress(t *testing.T) {
 			n.tick()
 			n.start("r1")
 		}},
-		"Vault logs no heads": {want: theft, play: func(n *night) {
+		"Vault logs no heads": {want: append(theft, reconcile.NotEvaluated), play: func(n *night) {
 			n.logsHeads = false
 			n.tick()
 		}},

@@ -38,8 +38,14 @@ type Check struct {
 	Warning string
 
 	mark        string
-	fixedInputs []string                      // see [reconcile.Key.FixedInputs]; plain and hashed
-	senders     map[string]vaultlog.Principal // of the current signing requests, by ID
+	fixedInputs []string           // see [reconcile.Key.FixedInputs]; plain and hashed
+	requests    map[string]request // the current signing requests, by ID
+}
+
+type request struct {
+	sender  vaultlog.Principal
+	at      time.Time
+	hasHead bool
 }
 
 // Mark has Vault hash a random value. Vault writes that hash to the log of the hasher's device,
@@ -82,12 +88,12 @@ func (c *Check) FindMark(ctx context.Context) (string, error) {
 }
 
 func (c *Check) readSenders(ctx context.Context, files []string) error {
-	c.senders = map[string]vaultlog.Principal{}
+	c.requests = map[string]request{}
 	var fixed []string // only one device's copy of a request has a hash that we know
 	stats, err := vaultlog.Scan(ctx, logscan.Source{Paths: files}, c.Filter, func(e *vaultlog.Entry) error {
 		signed := slices.ContainsFunc(e.Items, func(it vaultlog.Item) bool { return it.Signed })
 		if signed && c.isCurrent(e.Time) && e.Mount == "" && c.hasKey(e.Key) {
-			c.senders[e.ID] = e.Principal
+			c.requests[e.ID] = request{sender: e.Principal, at: e.Time, hasHead: audit.FindHead(e.Headers) != audit.Hash{}}
 			if len(e.Items) == 1 && slices.Contains(c.fixedInputs, string(e.Items[0].Input)) {
 				fixed = append(fixed, e.ID) // as from `signet vault check`, which writes no record
 			}
@@ -98,11 +104,11 @@ func (c *Check) readSenders(ctx context.Context, files []string) error {
 		return err
 	}
 
-	if len(c.senders) == 0 {
+	if len(c.requests) == 0 {
 		c.Warning = stats.WrongNamespaceNote()
 	}
 	for _, id := range fixed {
-		delete(c.senders, id)
+		delete(c.requests, id)
 	}
 	return nil
 }
@@ -138,8 +144,8 @@ func (c *Check) readActivity(ctx context.Context, files []string) (activity, err
 	}
 
 	_, err := records.Read(ctx, logscan.Source{Paths: files}, nil, func(r *records.Record) error {
-		if sender, ok := c.senders[string(r.RequestID)]; ok {
-			a.recorded[sender] = true
+		if logged, ok := c.requests[string(r.RequestID)]; ok {
+			a.recorded[logged.sender] = true
 		}
 
 		name := string(r.Replica)
@@ -162,7 +168,7 @@ func (c *Check) readActivity(ctx context.Context, files []string) (activity, err
 // checkActivity returns an error that lists where a disagrees with Vault's audit log or the
 // configuration, or nil if it agrees and a replica is signing.
 func (c *Check) checkActivity(a activity) (err error) {
-	var silent, unknown, unlisted, absent []string
+	var silent, headless, unknown, unlisted, absent []string
 	// Like the job, take a replica that uses none of the keys for another deployment's, unless all are so.
 	anyOwn := slices.Contains(slices.Collect(maps.Values(a.signers)), true)
 	for ring, name := range a.otherRings {
@@ -170,9 +176,12 @@ func (c *Check) checkActivity(a activity) (err error) {
 			unknown = append(unknown, ring)
 		}
 	}
-	for _, sender := range c.senders {
-		if !a.recorded[sender] {
-			silent = append(silent, sender.Name()+" from "+sender.RemoteAddress)
+	for sender, latest := range c.latestRequests() { // heads may just have been enabled
+		switch name := sender.Name() + " from " + sender.RemoteAddress; {
+		case !a.recorded[sender]:
+			silent = append(silent, name)
+		case !latest.hasHead:
+			headless = append(headless, name)
 		}
 	}
 	for name, current := range a.writers {
@@ -191,6 +200,7 @@ func (c *Check) checkActivity(a activity) (err error) {
 	}
 	for _, problem := range []error{
 		problemOf(silent, "Vault signs for %s, but no records of those signatures arrive: if the host is yours, start its shipper; otherwise treat this as an incident"),
+		problemOf(headless, "Vault's log has no head for the signatures of %s: have proxies pass and Vault log the X-Correlation-Id header (docs/vault.md#make-vault-log-heads)"),
 		problemOf(unknown, "the records use %s, which this signet.yaml lacks: copy each new entry of rings or jwts from a replica's signet.yaml"),
 		problemOf(unlisted, "records arrive from %s, which auditor.replicas does not list: if the replica is yours, add it"),
 		problemOf(absent, "auditor.replicas lists %s, from which today's files have no records: check the name, the replica and its shipper"),
@@ -198,6 +208,17 @@ func (c *Check) checkActivity(a activity) (err error) {
 		err = archive.JoinErrors(err, problem)
 	}
 	return err
+}
+
+// latestRequests returns each sender's latest request.
+func (c *Check) latestRequests() map[vaultlog.Principal]request {
+	latest := map[vaultlog.Principal]request{}
+	for _, r := range c.requests {
+		if r.at.After(latest[r.sender].at) {
+			latest[r.sender] = r
+		}
+	}
+	return latest
 }
 
 // problemOf returns an error that names each of names once, or nil if there are none.

@@ -21,6 +21,8 @@ import (
 
 const probeInput = "cHJvYmU="
 
+var anyHead = audit.FormatHead(audit.Hash{1})
+
 // A site has a replica app1, which signed 40 seconds ago with the ring "es".
 type site struct {
 	setupcheck.Check
@@ -31,10 +33,11 @@ type site struct {
 	requests uint64
 	chains   map[string]*recordstest.Chain
 	lostMark bool
+	head     string // of the next request
 }
 
 func newSite(t *testing.T) *site {
-	s := &site{t: t, chains: map[string]*recordstest.Chain{}}
+	s := &site{t: t, chains: map[string]*recordstest.Chain{}, head: anyHead}
 	s.Check = setupcheck.Check{
 		VaultLog: "%Y%m%d.vault*",
 		Records:  "%Y%m%d.signet*",
@@ -72,7 +75,7 @@ func (s *site) sign(host, key string, age time.Duration, items ...vaultlogtest.I
 	s.requests++
 	requestID = vaultlogtest.ID(1000 + s.requests)
 	sender := vaultlogtest.Identity{Accessor: host, Host: host}
-	err := s.log.Write(vaultlogtest.Batch{ID: requestID, Time: s.Start.Add(-age), Key: key, Version: 1, Items: items, Requester: sender})
+	err := s.log.Write(vaultlogtest.Batch{ID: requestID, Time: s.Start.Add(-age), Key: key, Version: 1, Items: items, Requester: sender, CorrelationID: s.head})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -142,6 +145,20 @@ func TestCheck(t *testing.T) {
 		"replica that is gone":    {func(s *site) { s.Replicas = []string{"app1"}; s.issue("app2", "es", earlier) }, "ok [app1]"},
 		"unreadable Vault log":    {func(s *site) { s.store(0, "vault.xz", bytes.NewBufferString(xz)); s.lostMark = true }, "xz files"},
 		"unreadable records":      {func(s *site) { s.store(0, "signet.xz", bytes.NewBufferString(xz)) }, "xz files"},
+		"no heads": {func(s *site) {
+			s.head = ""
+			s.issue("app2", "es", now)
+		}, "no head for the signatures of the issuer (signet-issuer) of app2 from"},
+		"heads were just enabled": {func(s *site) {
+			s.head = ""
+			s.issue("app1", "es", 30*time.Second)
+			s.head = anyHead
+			s.issue("app1", "es", now)
+		}, "ok [app1]"},
+		"vault check sends no head": {func(s *site) {
+			s.head = ""
+			s.sign("app1", "es", now, vaultlogtest.Item{Input: probeInput})
+		}, "ok [app1]"},
 		"new ring on one of two replicas": {func(s *site) {
 			s.issue("app2", "es", now)
 			s.issue("app1", "rs", now)

@@ -58,8 +58,11 @@ func TestVaultCheckReportsHeads(t *testing.T) {
 	harness.Command{VaultToken: a.token}.Run(t, check...).Want(t, 0, `"heads": "unknown"`, "note: cannot tell whether Vault logs heads")
 	issueOnEachReplica(t, stack)
 	a.wantClean(t, "after Vault denied the read")
-	for hashed, want := range map[bool]string{true: `"heads": "not_logged"`, false: `"heads": "logged"`} {
-		stack.Vault.Must(t, http.MethodPost, "sys/config/auditing/request-headers/X-Correlation-Id", map[string]any{"hmac": hashed})
-		harness.Command{VaultToken: stack.Vault.RootToken}.Run(t, check...).Want(t, 0, want)
-	}
+
+	asRoot := harness.Command{VaultToken: stack.Vault.RootToken}
+	const header = "sys/config/auditing/request-headers/X-Correlation-Id"
+	stack.Vault.Must(t, http.MethodPost, header, map[string]any{"hmac": true})
+	asRoot.Run(t, check...).Want(t, exitFindings, `"heads": "not_logged"`, "hmac=false")
+	stack.Vault.Must(t, http.MethodPost, header, map[string]any{"hmac": false})
+	asRoot.Run(t, check...).Want(t, 0, `"heads": "logged"`)
 }

@@ -17,9 +17,9 @@ func proxyVault(t *testing.T, config string, handle func(w http.ResponseWriter, 
 	return strings.Replace(config, address, testutil.Intercept(t, address, handle), 1)
 }
 
-// TestProxyRejectsHeadsLikeAnOutage checks that a replica signs, and reconciles cleanly, behind a
-// proxy whose rejection of X-Correlation-Id cannot be told from a failure of Vault. The proxy
-// inspects only the requests for the transit engine.
+// TestProxyRejectsHeadsLikeAnOutage checks that a replica signs behind a proxy whose rejection of
+// X-Correlation-Id cannot be told from a failure of Vault, and that the audit finds nothing but the
+// missing heads. The proxy inspects only the requests for the transit engine.
 func TestProxyRejectsHeadsLikeAnOutage(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process) // in a container, Vault would log a different address
@@ -49,7 +49,16 @@ func TestProxyRejectsHeadsLikeAnOutage(t *testing.T) {
 
 			stack := harness.New(t, &harness.Options{Audit: true, Times: &steadyKeyTimes, LogLevel: "warn", RetryOn503: true, EditConfig: behindProxy})
 			issueOnEachReplica(t, stack)
-			newAuditor(t, stack).wantClean(t, "without heads")
+			a := newAuditor(t, stack)
+			got, _ := a.reconcile(t, a.copyLog(t), a.copyRecords(t))
+			if len(got.Findings) == 0 {
+				t.Error("batches without heads are clean")
+			}
+			for _, f := range got.Findings {
+				if !strings.HasPrefix(f.RequestID, "heads:") {
+					t.Errorf("got the finding %+v, want only missing heads", f)
+				}
+			}
 			if got := stack.Signet(0).Log(); !strings.Contains(got, "signing without heads") {
 				t.Errorf("the replica did not warn about the proxy:\n%s", got)
 			}

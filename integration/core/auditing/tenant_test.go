@@ -53,8 +53,8 @@ func TestOpenBaoTenant(t *testing.T) {
 	log := "--vault-log=" + team.exportLog(t)
 	auditor.Run(t, "audit", "reconcile", log, since).Want(t, exitClean, `no entry from the root namespace or the namespace "org"`)
 	auditor.Run(t, "audit", "report", log, since, "--reconcile", "--out", "report.html").Want(t, exitClean)
-	if report := string(testutil.ReadFile(t, filepath.Join(team.dir, "report.html"))); !strings.Contains(report, "To review") {
-		t.Error(`the log has no ancestor's entries, but the report does not say "To review"`)
+	if report := string(testutil.ReadFile(t, filepath.Join(team.dir, "report.html"))); !strings.Contains(report, "no entry from the root namespace") {
+		t.Error("the log has no ancestor's entries, but the report does not say so")
 	}
 
 	// Tracing needs one of the two remedies that its error names.

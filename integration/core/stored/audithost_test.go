@@ -73,6 +73,7 @@ func openAuditHost(t *testing.T, dir string) audithost.Host {
 	t.Helper()
 	h := audithost.Host{Dir: copyDir(t, dir)}
 	h.Configure(t, auditSince)
+	addHeads(t, h.Dir)
 	return h
 }
 

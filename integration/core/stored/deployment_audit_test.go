@@ -2,10 +2,13 @@ package stored_test
 
 import (
 	"bytes"
+	"compress/gzip"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"io"
 	"slices"
+	"strings"
 	"testing"
 
 	"signet/audit"
@@ -37,9 +40,36 @@ func (s *site) auditArgs(command, records string, flags ...string) []string {
 	return append(args, flags...)
 }
 
+// acceptMissingHeads returns the flags that accept the day of a release that sent no heads. It
+// first checks that those records are not proven.
+func (s *site) acceptMissingHeads(t *testing.T) []string {
+	t.Helper()
+	packed, err := gzip.NewReader(bytes.NewReader(s.read(t, vaultLogFile)))
+	must(t, err)
+	log, err := io.ReadAll(packed)
+	must(t, err)
+	if bytes.Contains(log, []byte("signet-head-")) {
+		return nil
+	}
+
+	var result reconciliation
+	decode(t, s.run(t, 1, s.auditArgs("reconcile", recordsFile, "-o", "json")...), &result)
+	var ids []byte
+	for _, f := range result.Findings {
+		if !strings.HasPrefix(f.ID, "heads:") {
+			t.Errorf("got the finding %+v, want only missing heads", f)
+		}
+		ids = fmt.Appendln(ids, f.ID+", an old release")
+	}
+	return []string{"--accept", testutil.WriteIn(t, s.dir, "accepted-heads", ids)}
+}
+
 type reconciliation struct {
-	Findings []struct{ Kind, Message string }
-	Summary  summary
+	Findings []struct {
+		Kind, Message string
+		ID            string `json:"request_id"`
+	}
+	Summary summary
 }
 
 type summary struct {
@@ -50,7 +80,8 @@ type summary struct {
 
 func (s *site) reconcile(t *testing.T, code int, records string) (result reconciliation) {
 	t.Helper()
-	decode(t, s.run(t, code, s.auditArgs("reconcile", records, "-o", "json")...), &result)
+	flags := append(s.acceptMissingHeads(t), "-o", "json")
+	decode(t, s.run(t, code, s.auditArgs("reconcile", records, flags...)...), &result)
 	return result
 }
 
@@ -128,7 +159,8 @@ func (s *site) checkReport(t *testing.T) {
 	var report struct {
 		Summary struct{ Tokens int }
 	}
-	decode(t, s.run(t, 0, s.auditArgs("report", recordsFile, "--reconcile", "--format", "json")...), &report)
+	flags := append(s.acceptMissingHeads(t), "--reconcile", "--format", "json")
+	decode(t, s.run(t, 0, s.auditArgs("report", recordsFile, flags...)...), &report)
 	expect.Equal(t, "tokens", report.Summary.Tokens, len(s.JTIs))
 }
 
@@ -144,7 +176,7 @@ func (s *site) checkFingerprint(t *testing.T) {
 	if s.records(t, audit.EventClients)[0].Fingerprint == 0 {
 		want = "not recorded"
 	}
-	s.run(t, 0, s.auditArgs("report", recordsFile, "--out", "report.html")...)
+	s.run(t, 0, s.auditArgs("report", recordsFile, append(s.acceptMissingHeads(t), "--out", "report.html")...)...)
 	if !bytes.Contains(s.read(t, "report.html"), []byte(" to "+want)) {
 		t.Errorf("the report does not give the fingerprint as %q", want)
 	}

@@ -167,7 +167,7 @@ func (l *Logs) Issue(t *testing.T, at time.Time) {
 	input := base64.StdEncoding.EncodeToString(digest[:])
 
 	l.records.Add(at, audit.Record{Event: audit.EventToken, Batch: batch, JTI: jti, ClientID: "shop", Ring: "es", KID: KID, KeyVersion: 1, Input: input})
-	id := l.sign(t, vaultlogtest.Batch{Time: at, Items: []vaultlogtest.Item{{Input: input, Reference: jti}}})
+	id := l.sign(t, vaultlogtest.Batch{Time: at, Items: []vaultlogtest.Item{{Input: input, Reference: jti}}, CorrelationID: l.records.HeadFor(input)})
 	l.records.Add(at, audit.Record{Event: audit.EventBatch, Batch: batch, Items: 1, Outcome: audit.OutcomeIssued, RequestID: id})
 }
 

@@ -31,6 +31,7 @@ func writeAuditConfig(dir string) error {
 vault: {address: "https://127.0.0.1:1", auth: {method: token, token: {env: NONE}}}
 rings: [{name: ` + auditRing + `}]
 redis: {insecure: true}
+auditor: {roles: [signet-issuer]}
 `
 	if err := os.WriteFile(filepath.Join(dir, configFile), []byte(config), 0o600); err != nil {
 		return fmt.Errorf("writing the configuration: %w", err)

@@ -49,7 +49,7 @@ func TestAuditReport(t *testing.T) {
 	path, _ := newRecordsFile(t)
 	makeReport := func(records string, flags ...string) (stdout string) {
 		t.Helper()
-		args := []string{"audit", "report", "--config", f.Config, "--records", records, "--vault-log", vaultLog}
+		args := []string{"audit", "report", "--config", f.Config, "--records", records, "--vault-log", vaultLog, "--role", "signet-issuer"}
 		stdout, _ = signet.Run(t, clitest.ExitOK, append(args, flags...)...)
 		return stdout
 	}

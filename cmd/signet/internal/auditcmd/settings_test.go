@@ -22,7 +22,9 @@ func TestSettingsApplyUnlessFlagsAreGiven(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCollector(t, 1)
-			c.identity = vaultlogtest.Identity{Role: "agent"}
+			if name == "roles" {
+				c.identity = vaultlogtest.Identity{Role: "agent"}
+			}
 			c.must(c.log.Request(vaultlogtest.Request{Time: march(1, 15), Path: "auth/token/renew-self", Requester: c.identity}))
 			c.chunks = append(c.chunks, &chunk{"vault.active", c.vaultLog.String(), march(1, 15), march(1, 15)})
 			c.deliver(march(2, 3))
