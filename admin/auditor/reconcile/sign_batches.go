@@ -97,6 +97,9 @@ func (s *signatures) addIntent(rep *replica, r *records.Record, recordedAt time.
 		if removed := s.replicas.removedKeys; len(removed) < maxFindings {
 			removed[rep.otherRing] = removed[rep.otherRing] || len(r.Profile) == 0
 		}
+		if beginsSession(r) { // the session may be refreshed under another ring
+			s.sessions.addLogin(r)
+		}
 		return
 	}
 

@@ -194,7 +194,7 @@ func (s *revokedSessions) addIntent(r *records.Record) *lateToken {
 	if len(r.SID) == 0 {
 		return nil
 	}
-	if beginsSession := string(r.Grant) == string(clients.GrantIssue) || len(r.FromIssuer) > 0; beginsSession {
+	if beginsSession(r) {
 		s.addLogin(r)
 	}
 
@@ -240,8 +240,14 @@ func (s *revokedSessions) ownersOf(r *records.Record) (ids [3]uint64) {
 	return ids
 }
 
-// addLogin adds the first token of a session, which either has the grant type "issue" or names an
-// external issuer. It excuses the session's refreshes that another clock dated slightly earlier.
+// beginsSession reports whether r is the intent record of a session's first token, which either has
+// the grant type "issue" or names an external issuer.
+func beginsSession(r *records.Record) bool {
+	return len(r.SID) > 0 && (string(r.Grant) == string(clients.GrantIssue) || len(r.FromIssuer) > 0)
+}
+
+// addLogin adds the first token of a session. It excuses the session's refreshes that another clock
+// dated slightly earlier.
 func (s *revokedSessions) addLogin(r *records.Record) {
 	l := login{owners: s.ownersOf(r), sid: maphash.Bytes(s.seed, r.SID), seq: r.Seq, chain: r.Chain, at: r.Time}
 	s.logins = append(s.logins[max(0, len(s.logins)+1-maxLogins):], l)
