@@ -37,6 +37,26 @@ func (p *Principal) Describe() string {
 	return name + " (" + strings.Join(details, ", ") + ")"
 }
 
+// DescribeToken returns what the log says about the principal's Vault token. Nothing is
+// abbreviated, because an operator needs the whole accessor to find and revoke the token.
+func (p *Principal) DescribeToken() string {
+	var details []string
+	if p.DisplayName != "" {
+		details = append(details, fmt.Sprintf("display name %q", p.DisplayName))
+	}
+	for _, d := range []struct{ label, value string }{
+		{"policies", p.policies},
+		{"issued", p.token.Issued},
+		{"entity", p.EntityID},
+		{"accessor", p.Accessor},
+	} {
+		if d.value != "" {
+			details = append(details, d.label+" "+d.value)
+		}
+	}
+	return strings.Join(details, ", ")
+}
+
 // abbreviate returns enough of an ID or its hash to search Vault's audit log for it.
 func abbreviate(id string) string {
 	return fmt.Sprintf("%.8s", strings.TrimPrefix(id, "hmac-sha256:"))

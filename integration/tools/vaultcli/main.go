@@ -94,6 +94,12 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 		// Without a policy, the token gets those of its creator.
 		return client.Auth().Token().Create(&hashicorp.TokenCreateRequest{Policies: strings.Fields(flags["policy"]), TTL: flags["ttl"], NumUses: uses})
 	},
+	"token revoke": func(client *hashicorp.Client, flags map[string]string, words []string) (*hashicorp.Secret, error) {
+		if _, byAccessor := flags["accessor"]; !byAccessor {
+			return nil, errUsage
+		}
+		return nil, client.Auth().Token().RevokeAccessor(words[0])
+	},
 	"auth enable": func(client *hashicorp.Client, flags map[string]string, words []string) (*hashicorp.Secret, error) {
 		return nil, client.Sys().EnableAuthWithOptions(flags["path"], &hashicorp.EnableAuthOptions{Type: words[0]})
 	},
@@ -126,8 +132,12 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 		}
 		return secret, err
 	},
-	"list": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
-		return client.Logical().List(words[0])
+	"list": func(client *hashicorp.Client, flags map[string]string, words []string) (*hashicorp.Secret, error) {
+		secret, err := client.Logical().List(words[0])
+		if err != nil || secret == nil || flags["format"] != "json" {
+			return secret, err
+		}
+		return nil, json.NewEncoder(os.Stdout).Encode(secret.Data["keys"])
 	},
 	"delete": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return client.Logical().Delete(words[0])
