@@ -6,9 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"signet/admin/auditor/archive"
 	"signet/admin/auditor/logscan"
-	"signet/admin/auditor/vaultlog"
 	"signet/internal/humanize"
 )
 
@@ -35,7 +33,7 @@ func (r *run) evaluateGaps() {
 		for _, gap := range rep.provided.Gaps { // a torn line may stand in for the break
 			gaps = append(gaps, rep.gapBefore(gap.To))
 		}
-		gaps = append(r.gapsBeforeFirstRecord(rep), slices.DeleteFunc(gaps, reported)...)
+		gaps = slices.DeleteFunc(gaps, reported)
 
 		if i := slices.IndexFunc(gaps, r.mayHideMisuse); i >= 0 {
 			r.findings.add(&Finding{
@@ -44,55 +42,6 @@ func (r *run) evaluateGaps() {
 				Description: fmt.Sprintf(
 					"records of %s are missing between %s and %s; provide both logs for that time",
 					rep.name, humanize.Time(gaps[i].From), humanize.Time(gaps[i].To)),
-			})
-		}
-	}
-}
-
-// gapsBeforeFirstRecord returns the times in which the start of rep may have been lost. A pod that
-// started during a gap has no earlier record, so only a silence of Vault's log dates the gap. The
-// two logs need not resume together.
-func (r *run) gapsBeforeFirstRecord(rep *replica) []logscan.Span {
-	if !rep.beginsRunning || rep.provided.OlderRecordsNote == "" {
-		return nil
-	}
-	silences := r.logStats.Silences.Overlapping(logscan.Span{
-		From: rep.begin().Add(-deliveryTime),
-		To:   rep.begin().Add(-logscan.MaxSilence),
-	})
-	return slices.DeleteFunc(silences, func(silence logscan.Span) bool {
-		return !r.cfg.RequireStarts && !r.cfg.afterPeriod(silence.To)
-	})
-}
-
-// evaluateRestoredStarts reports the silences that a partial copy of lost lines would hide. A
-// replica's start normally shows that nothing is missing before it. A start that had to be restored
-// does not, because the loss may have begun under a predecessor whose files are gone.
-func (r *run) evaluateRestoredStarts() {
-	const reach = 24 * time.Hour // a longer loss leaves a day without files
-	var beforeStarts vaultlog.Gaps
-	for _, rep := range r.replicas.byName {
-		for _, c := range rep.chains {
-			if begin := rep.clock.vaultTime(c.From); archive.IsRestored(c.location.File) && !rep.isCommand() {
-				beforeStarts = append(beforeStarts, logscan.Span{From: begin.Add(-reach), To: begin})
-			}
-		}
-	}
-
-	// The records count too, because another Vault node can keep Vault's log from falling silent.
-	silences := slices.Concat(r.logStats.Silences, r.recordStats.Silences)
-	for _, silence := range silences.Overlapping(logscan.Span{From: r.cfg.Since, To: r.cfg.Until}) {
-		middle := silence.From.Add(silence.To.Sub(silence.From) / 2)
-		// If a replica ran, its records show whether it signed in the silence.
-		ran := func(rep *replica) bool {
-			return len(rep.origins) > 0 && rep.isUnbrokenAround(middle, 0) && !rep.wasPausedAt(middle)
-		}
-		if len(beforeStarts.Overlapping(silence)) > 0 && !slices.ContainsFunc(r.replicas.sorted(), ran) {
-			r.findings.add(&Finding{
-				Kind: NotEvaluated,
-				Description: fmt.Sprintf(
-					"a log has no lines between %s and %s, before a restored copy begins; restore both logs for that time too, unless no replica ran",
-					humanize.Time(silence.From), humanize.Time(silence.To)),
 			})
 		}
 	}

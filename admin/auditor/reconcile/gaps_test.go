@@ -55,23 +55,10 @@ func TestGapAtEndOfPeriod(t *testing.T) {
 		n.tick()
 	}
 
-	replacePod := func(n *night) {
-		n.loseBoth(func() {
-			n.start("r2")
-			n.signFor("r2", 5*time.Minute)
-		})
-	}
-
-	replacedPod := func(n *night) {
-		replacePod(n)
-		n.signFor("r2", 2*time.Minute)
-	}
-
 	for name, test := range map[string]struct {
-		play          func(*night)
-		since, until  time.Duration // from the start of play
-		requireStarts bool
-		missing       string // the replica that the finding names, if any
+		play         func(*night)
+		since, until time.Duration // from the start of play
+		missing      string        // the replica that the finding names, if any
 	}{
 		"the period ends before the gap":    {play: fullVolume, until: -40 * time.Second},
 		"the period ends in the gap":        {play: fullVolume, until: 2 * time.Minute, missing: "r1"},
@@ -103,22 +90,6 @@ func TestGapAtEndOfPeriod(t *testing.T) {
 			n.loseRecords(func() { n.start(command) })
 			n.start(command)
 		}},
-		"the pod was replaced in the gap": {play: replacedPod, until: 2 * time.Minute, missing: "r2"},
-		"Vault's log resumes before the new pod's records": {until: 2 * time.Minute, missing: "r2", play: func(n *night) {
-			replacePod(n)
-			n.loseRecords(func() { n.signFor("r2", 3*time.Minute) })
-			n.signFor("r2", time.Minute)
-		}},
-		"the pod was replaced after the period":  {play: replacedPod, until: -40 * time.Second, requireStarts: true},
-		"the pod was replaced within the period": {play: replacedPod, until: 6 * time.Minute},
-		"starts are required":                    {play: replacedPod, until: 6 * time.Minute, requireStarts: true, missing: "r2"},
-		"after a shutdown, a host continues an old file": {until: 2 * time.Minute, requireStarts: true, play: func(n *night) {
-			n.loseRecords(func() { n.start("r2") })
-			n.write("r1", audit.Record{Event: audit.EventStop})
-			n.advance(5 * time.Minute)
-			n.start("r2")
-			n.signFor("r2", time.Minute)
-		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNight()
@@ -128,10 +99,8 @@ func TestGapAtEndOfPeriod(t *testing.T) {
 				n.since = n.now.Add(test.since)
 			}
 			test.play(n)
-			cfg := n.periodConfig()
-			cfg.RequireStarts = test.requireStarts
 
-			got := compare(t, cfg, t.TempDir())
+			got := compare(t, n.periodConfig(), t.TempDir())
 			if test.missing == "" {
 				got.wantKinds(t, name)
 				return
@@ -158,7 +127,7 @@ func TestLossLeavesEarlierPeriodClean(t *testing.T) {
 			n.signFor("r1", time.Minute)
 			run := func() *comparison {
 				cfg := n.periodConfig()
-				cfg.MaxUnmatched, cfg.RequireStarts, cfg.AllowNoRecords = 10, true, true
+				cfg.MaxUnmatched, cfg.AllowNoRecords = 10, true
 				return compare(t, cfg, t.TempDir())
 			}
 			run().wantKinds(t, "the period before the loss")

@@ -77,7 +77,7 @@ func TestMisdatedLine(t *testing.T) {
 			cfg.Since, cfg.Until = since, until
 
 			got := compare(t, cfg, t.TempDir())
-			got.wantKinds(t, name, c.want...)
+			got.ignoringGaps().wantKinds(t, name, c.want...)
 			if hasNote := strings.Contains(got.notes, "saved a snapshot"); hasNote != (c.want != nil) {
 				t.Errorf("%s: the snapshot must be noted if and only if the attack is a finding:\n%s", name, got.notes)
 			}

@@ -59,7 +59,7 @@ func TestAggregatesCoverOnlyAuditPeriod(t *testing.T) {
 				c.setup(w)
 				c.event(w)
 			})
-			w.advance(24 * time.Hour)
+			w.advance(12 * time.Hour)
 			midnight := w.now
 			w.advance(time.Minute)
 			w.issueTokens("r1", ring, 1)
@@ -109,7 +109,7 @@ func TestDamageOutsideAuditPeriod(t *testing.T) {
 		cfg.Log.Stdin = bytes.NewReader([]byte(damaged))
 		cfg.Since = c.since
 		cfg.Until = c.until
-		compare(t, cfg, t.TempDir()).wantKinds(t, name, c.want...)
+		compare(t, cfg, t.TempDir()).ignoringGaps().wantKinds(t, name, c.want...)
 	}
 }
 

@@ -26,8 +26,6 @@ func TestDaysKeepsReleasedDigests(t *testing.T) {
 			want: []string{
 				"not_judged be547ee0ade554b6ebf8697ff56087d1",
 				"not_judged ce1ae959c2e05cf5241847b209f1ce70",
-				"not_judged e7f552c20d5f20180f6ec13c36481a12",
-				"not_judged 30fcf8b231ce9ef6c0264c4497c65fff",
 			},
 		},
 		"no Vault log": {

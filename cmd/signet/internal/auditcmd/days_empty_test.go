@@ -21,6 +21,8 @@ var lateEvening = march(3, 0).Add(-10 * time.Minute)
 
 const lastMinutes = " --since 2026-03-02T23:50:00Z --until 2026-03-03"
 
+const noReplica = "no replica is known to have run between "
+
 // minutes returns a time after lateEvening.
 func minutes(n int) time.Time { return lateEvening.Add(time.Duration(n) * time.Minute) }
 
@@ -74,7 +76,6 @@ func (c *collector) addRestored(log string, from, to time.Time) {
 }
 
 func TestDayWhoseLinesArrivedLater(t *testing.T) {
-	const gap = " has no lines between 2026-03-02 23:52:10 and 2026-03-02 23:56:20, and files are missing for 2026-03-02"
 	signs := func(c *collector) { c.issueBetween(minutes(-2), minutes(12)) }
 
 	for name, test := range map[string]struct {
@@ -91,15 +92,15 @@ func TestDayWhoseLinesArrivedLater(t *testing.T) {
 			_, lines := c.forge(minutes(5))
 			lines.file, lines.arrives = "vault.other", march(11, 1)
 		}},
-		"records are lost": {play: signs, code: clitest.ExitFound, want: "the log of issuance records" + gap, late: func(c *collector) {
+		"records are lost": {play: signs, code: clitest.ExitFound, want: "records are missing between number", late: func(c *collector) {
 			c.delay("signet", minutes(3).Add(-time.Second), minutes(6), never)
 		}},
-		"Vault's lines are lost": {play: signs, code: clitest.ExitFailed, want: "Vault's audit log" + gap, late: func(c *collector) {
+		"Vault's lines are lost": {play: signs, code: clitest.ExitFailed, want: "another Vault node's log is missing", late: func(c *collector) {
 			c.delay("vault", minutes(3).Add(-time.Second), minutes(6), never)
 		}},
 		// The active node's lines, and those of any other replica, could be lost without a trace.
 		"the chain is that of a stopped replica, and the log that of an idle node": {
-			code: clitest.ExitFailed, want: "the log of issuance records has no lines between 2026-03-01 10:00:00 and",
+			code: clitest.ExitFailed, want: noReplica + "2026-03-02 00:00:00 and",
 			play: func(c *collector) {
 				c.addRecord(audit.Record{Event: audit.EventStop})
 				c.flush()
@@ -182,7 +183,7 @@ func TestOnlyCompleteCopyClosesLostDay(t *testing.T) {
 
 // The first pod and the older part of Vault's log are gone, so the copy begins with the second pod.
 func TestPartialCopyHidesNoEarlierLoss(t *testing.T) {
-	const gap = "no lines between 2026-03-02 23:51:20 and 2026-03-02 23:55:00, before a restored copy begins"
+	const gap = noReplica + "2026-03-02 23:51:20 and 2026-03-02 23:55:00"
 
 	for name, test := range map[string]struct {
 		second string // the name of the second pod
@@ -235,24 +236,6 @@ func (c *collector) addIdleReplicas(from, to time.Time) {
 	add(to, audit.EventStart)
 }
 
-// A downtime of all replicas needs no acceptance, unless a restored copy begins soon after it.
-func TestRestoredCopyLeavesOtherDowntimesClean(t *testing.T) {
-	c := newOutage(t)
-	pod := func(name string, from, to time.Time) {
-		c.now, c.records = from, recordstest.Chain{Replica: name}
-		c.addRecord(audit.Record{Event: audit.EventStart})
-		c.issueBetween(from, to)
-	}
-	pod("pod-b", march(1, 12), march(1, 12).Add(time.Minute)) // after two hours without a replica
-	c.issueBetween(minutes(-2), minutes(5))
-	pod("pod-c", minutes(5), minutes(12))
-	c.delay("", minutes(2), minutes(8), never)
-	c.deliver(march(3, 3))
-	c.addRestored("signet", minutes(0), minutes(8))
-	c.addRestored("vault", minutes(0), minutes(8))
-	c.audit(clitest.ExitOK, "reconcile --since 2026-03-01T10:00:00Z --until 2026-03-03")
-}
-
 // Both logs lose the end of a day, and the next days have no files. A keeper's chain spans the loss.
 func TestIdleChainDoesNotExcuseLostEvening(t *testing.T) {
 	for name, otherNodeLogs := range map[string]bool{"both logs are silent": false, "another node logs": true} {
@@ -270,7 +253,7 @@ func TestIdleChainDoesNotExcuseLostEvening(t *testing.T) {
 			c.addIdleReplicas(minutes(-5), march(8, 10))
 			c.deliver(march(9, 3))
 			for _, line := range []string{"reconcile" + lastMinutes, "days --until 2026-03-03"} {
-				clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "files are missing for 2026-03-03")
+				clitest.WantContains(t, c.audit(clitest.ExitFailed, line), noReplica)
 			}
 		})
 	}
@@ -291,7 +274,7 @@ func TestCompleteCopyOfAnotherNodeHidesNoLoss(t *testing.T) {
 	c.addRestored("vault.active", minutes(5), minutes(8))
 	c.addRestored("vault.other", minutes(-2), minutes(8))
 	for _, line := range []string{"reconcile" + lastMinutes, "days --until 2026-03-03"} {
-		clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "before a restored copy begins")
+		clitest.WantContains(t, c.audit(clitest.ExitFailed, line), noReplica)
 	}
 }
 
@@ -303,79 +286,25 @@ func TestDayOnWhichOutageBeganClosesInFirstRun(t *testing.T) {
 	c.audit(clitest.ExitOK, "days --until 2026-03-03")
 }
 
-// The days without files still need an acceptance, but the day of the shutdown does not.
-func TestPlannedShutdownLeavesItsDayClean(t *testing.T) {
-	for name, test := range map[string]struct {
-		last   audit.Event
-		newPod bool // only the keeper's chain spans the downtime
-		code   int
-	}{
-		"the replica stopped": {last: audit.EventStop, code: clitest.ExitOK},
-		"the pod was deleted": {last: audit.EventStop, newPod: true, code: clitest.ExitOK},
-		"the replica crashed": {last: audit.EventClients, code: clitest.ExitFailed},
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := newOutage(t)
-			c.issueBetween(minutes(-2), minutes(3))
-			c.addRecord(audit.Record{Event: test.last})
-			c.flush()
-			if test.newPod {
-				c.addIdleReplicas(minutes(-5), march(4, 9))
-				c.records = recordstest.Chain{Replica: "pod-b"}
-			}
-			c.now = march(4, 8)
-			c.addRecord(audit.Record{Event: audit.EventStart})
-			c.issueBetween(march(4, 8), march(4, 8).Add(3*time.Minute))
-			c.deliver(march(5, 3))
-			c.audit(test.code, "reconcile"+lastMinutes)
-			c.audit(test.code, "days --until 2026-03-03")
-			clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile --since 2026-03-03 --until 2026-03-04"), "has no lines between 2026-03-02 23:5")
-		})
+// The job, reconcile and the report give a gap the same ID, so one acceptance serves them all.
+func TestAcceptedGapPassesEveryCommand(t *testing.T) {
+	const id = "gap:2026-03-02T23:53-24:00"
+	c := newOutage(t)
+	c.issueBetween(minutes(-2), minutes(3))
+	c.addRecord(audit.Record{Event: audit.EventStop})
+	c.flush()
+	c.now, c.records = march(3, 2), recordstest.Chain{Replica: "pod-b"}
+	c.addRecord(audit.Record{Event: audit.EventStart})
+	c.issueBetween(march(3, 2), march(3, 2).Add(3*time.Minute))
+	c.deliver(march(3, 3))
+	commands := []string{"days --until 2026-03-03", "reconcile" + lastMinutes, checkReport + lastMinutes}
+
+	for _, line := range commands {
+		clitest.WantContains(t, c.audit(clitest.ExitFailed, line), noReplica)
 	}
-}
-
-// A replica that crashed has no stop record. Vault's log shows that it no longer signed, but only
-// if another replica kept signing for long enough.
-func TestPlannedShutdownAfterAnotherReplicaCrashed(t *testing.T) {
-	for name, test := range map[string]struct {
-		stop          time.Time
-		idle          time.Duration // from the last signature to the stop
-		returns, lost bool
-		code          int
-		want          string
-	}{
-		"it was replaced":               {stop: minutes(5), code: clitest.ExitOK},
-		"it returns after the shutdown": {stop: minutes(5), returns: true, code: clitest.ExitOK},
-		"it ran until the shutdown":     {stop: minutes(1), code: clitest.ExitFailed, want: "files are missing for 2026-03-03"},
-		"the other could not sign":      {stop: minutes(1), idle: 4 * time.Minute, code: clitest.ExitFailed, want: "files are missing for 2026-03-03"},
-		"only its records are lost":     {stop: minutes(5), lost: true, code: clitest.ExitFailed, want: "do not cover these signatures"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := newOutage(t)
-			c.issueBetween(minutes(-2), minutes(1))
-			crashed := c.records
-			if test.lost {
-				c.issueBetween(minutes(1), minutes(5))
-				c.delay("signet", minutes(1).Add(-time.Second), minutes(5), never)
-			}
-			c.now, c.records = minutes(0).Add(40*time.Second), recordstest.Chain{Replica: "pod-b"}
-			c.addRecord(audit.Record{Event: audit.EventStart})
-			c.issueBetween(c.now, test.stop)
-			c.now = c.now.Add(test.idle)
-			c.addRecord(audit.Record{Event: audit.EventStop})
-			c.flush()
-			c.now = march(4, 8)
-			c.addRecord(audit.Record{Event: audit.EventStart})
-			c.issueBetween(c.now, c.now.Add(3*time.Minute))
-			if test.returns {
-				c.records = crashed
-				c.addRecord(audit.Record{Event: audit.EventStart})
-				c.issueBetween(c.now, c.now.Add(3*time.Minute))
-			}
-
-			c.deliver(march(5, 3))
-			clitest.WantContains(t, c.audit(test.code, "reconcile"+lastMinutes), test.want)
-		})
+	c.audit(clitest.ExitOK, "accept "+id+byAnn)
+	for _, line := range commands {
+		c.audit(clitest.ExitOK, line)
 	}
 }
 
@@ -409,7 +338,7 @@ func TestStopDoesNotExcuseLostSuccessor(t *testing.T) {
 	c.flush()
 	c.addIdleReplicas(minutes(-5), march(4, 9))
 	c.deliver(march(5, 3))
-	clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile"+lastMinutes), "files are missing for 2026-03-03")
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile"+lastMinutes), noReplica)
 }
 
 // withoutZones gives the times in sentences the form that they have in tables and JSON.

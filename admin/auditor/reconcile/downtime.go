@@ -1,0 +1,130 @@
+package reconcile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/records"
+	"signet/audit"
+	"signet/internal/humanize"
+)
+
+// This file enforces one rule: at every time in the audit period, some replica must have been
+// running. Only a running replica's canaries show that Vault's log was arriving, so a time without
+// one looks the same as a loss of both logs. Records that are missing within an uptime break the
+// hash chain, and are left to breaks.go and gaps.go.
+
+const (
+	oneDay = 24 * time.Hour
+
+	// maxRestart is how long it may take from a recorded stop to the next recorded start.
+	maxRestart = 10 * time.Minute
+	// maxQuiet is how long a replica may go without a record and still count as running.
+	maxQuiet = oneDay
+
+	// gapPrefix begins the ID of a time without a replica. Accept files hold it.
+	gapPrefix = "gap:"
+)
+
+// An uptime spans the records of one process.
+type uptime struct {
+	logscan.Span
+
+	started, stopped bool // whether its first record is a start, and its last a stop
+}
+
+// addUptime extends the replica's last uptime to r, or begins another.
+func (rep *replica) addUptime(r *records.Record) {
+	started := r.Event == audit.EventStart
+	if n := len(rep.uptimes); n == 0 || started || r.Time.Sub(rep.uptimes[n-1].To) >= maxQuiet {
+		rep.uptimes = append(rep.uptimes, uptime{started: started})
+	}
+
+	last := &rep.uptimes[len(rep.uptimes)-1]
+	if !r.Time.Before(last.To) {
+		last.stopped = r.Event == audit.EventStop
+	}
+	last.Widen(r.Time)
+}
+
+// uptimes returns the uptimes of the replicas that sign, in order, and the span of all replicas'
+// records. Both are by Vault's clock. A keeper's uptime does not count, because it has no canaries.
+func (rs *replicas) uptimes() (signing []uptime, recorded logscan.Span) {
+	for _, rep := range rs.sorted() {
+		if rep.isCommand() {
+			continue
+		}
+		for _, u := range rep.uptimes {
+			u.Span = logscan.Span{From: rep.clock.vaultTime(u.From), To: rep.clock.vaultTime(u.To)}
+			recorded.Widen(u.From)
+			recorded.Widen(u.To)
+			if len(rep.origins) > 0 {
+				signing = append(signing, u)
+			}
+		}
+	}
+	slices.SortStableFunc(signing, func(a, b uptime) int { return a.From.Compare(b.From) })
+	return signing, recorded
+}
+
+// evaluateDowntime reports the times in the period at which no replica is known to have run.
+func (r *run) evaluateDowntime() {
+	all, recorded := r.replicas.uptimes()
+	log, slack := r.coverage.Log, r.cfg.slack()
+	period := logscan.Span{
+		From: cmp.Or(r.cfg.Since, later(log.From, recorded.From)),
+		To:   cmp.Or(r.cfg.Until, earlier(log.To, recorded.To)),
+	}
+
+	// If the records do not reach an end of the period, checkCoverage has reported that.
+	var last uptime
+	if !recorded.From.IsZero() && !recorded.From.After(period.From.Add(slack)) {
+		last.To = period.From
+	}
+	if len(all) > 0 && all[0].From.Before(last.To) {
+		last = all[0] // so that the first gap does not depend on where the period begins
+	}
+	if !recorded.To.Before(period.To.Add(-slack)) {
+		all = append(all, uptime{Span: logscan.Span{From: period.To, To: period.To}})
+	}
+
+	for _, next := range all {
+		allowed := slack
+		if last.stopped && next.started {
+			allowed = max(slack, maxRestart)
+		}
+		if !last.To.IsZero() && next.From.Sub(last.To) > allowed {
+			r.addDowntime(logscan.Span{From: last.To, To: next.From}, period)
+		}
+		if !next.To.Before(last.To) {
+			last = next
+		}
+	}
+}
+
+// addDowntime reports each day's part of gap that lies in the period. A part's ID has its times
+// regardless of the period, so that the nightly job and the monthly report agree on it.
+func (r *run) addDowntime(gap, period logscan.Span) {
+	within := overlap(gap, period)
+	for from := within.From; from.Before(within.To); from = from.Truncate(oneDay).Add(oneDay) {
+		day := from.UTC().Truncate(oneDay)
+		part := overlap(gap, logscan.Span{From: day, To: day.Add(oneDay)})
+		timeOfDay := func(at time.Time) string {
+			return fmt.Sprintf("%02d:%02d", at.Sub(day)/time.Hour, at.Sub(day)%time.Hour/time.Minute)
+		}
+		r.findings.keep(&Finding{
+			Kind:      NotEvaluated,
+			Time:      from,
+			RequestID: gapPrefix + day.Format(time.DateOnly) + "T" + timeOfDay(part.From) + "-" + timeOfDay(part.To),
+			Description: "no replica is known to have run between " + humanize.Time(part.From) + " and " + humanize.Time(part.To) +
+				", so both logs may have lost that time; restore the lost lines (docs/operations.md#signetreconcilefailed), or accept the gap if Signet was down",
+		})
+	}
+}
+
+func overlap(a, b logscan.Span) logscan.Span {
+	return logscan.Span{From: later(a.From, b.From), To: earlier(a.To, b.To)}
+}
