@@ -2,8 +2,12 @@ package reconcile
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
+	"signet/admin/auditor/records"
 	"signet/admin/auditor/vaultlog"
+	"signet/audit"
 )
 
 // unconfiguredKeys reports signatures that Signet's role made with keys that are not in the
@@ -44,5 +48,47 @@ func (u *unconfiguredKeys) isFromSignet(e *vaultlog.Entry) bool {
 func (u *unconfiguredKeys) finish() {
 	if u.signatures != nil {
 		u.findings.add(u.signatures)
+	}
+}
+
+// lackingKeys reports the keys that a replica has and the configuration lacks. Anyone could sign
+// with such a key unnoticed, even in a period in which the replica never uses it.
+type lackingKeys struct {
+	cfg  *Config
+	keys map[string]*Key
+
+	current  map[*replica][]string // from the last JWKS record of each running process
+	inPeriod map[*replica][]string
+}
+
+// add adds any record of rep. transitKeys are those that the record names.
+func (l *lackingKeys) add(rep *replica, r *records.Record, transitKeys []string) {
+	if r.Event == audit.EventStart || r.Event == audit.EventJWKS {
+		l.current[rep] = slices.DeleteFunc(transitKeys, func(name string) bool { return l.keys[name] != nil })
+	}
+	for _, name := range l.current[rep] {
+		if l.cfg.inPeriod(r.Time) && !slices.Contains(l.inPeriod[rep], name) && len(l.inPeriod[rep]) < maxListed {
+			l.inPeriod[rep] = append(l.inPeriod[rep], name)
+		}
+	}
+}
+
+// finish reports the keys, unless another finding names them. A replica that signs with none of
+// the configured keys may belong to another deployment.
+func (l *lackingKeys) finish(results *findings) {
+	names := map[string]bool{}
+	for rep, lacking := range l.inPeriod {
+		for _, name := range lacking {
+			if reported := rep.otherRingIntents > 0 && name == rep.otherRing; !reported && len(rep.origins) > 0 {
+				names[name] = true
+			}
+		}
+	}
+	if len(names) > 0 {
+		results.add(&Finding{
+			Kind: NotEvaluated,
+			Description: "replicas have keys that are not in signet.yaml, so their use was not checked: " + joinNames(slices.Sorted(maps.Keys(names))) +
+				"; copy the replicas' rings, jwts and refresh.mac_key to the auditor's signet.yaml, as they were in this period",
+		})
 	}
 }

@@ -132,6 +132,7 @@ type activity struct {
 	writers    map[string]bool             // true if a record is current
 	signers    map[string]bool             // true if a current intent record names one of Check.Keys
 	otherRings map[string]string           // the replica that last used each of the others
+	keys       map[string][]string         // those that each replica last recorded as its own
 	recorded   map[vaultlog.Principal]bool // one request is enough, because the newest records may be on their way
 }
 
@@ -140,6 +141,7 @@ func (c *Check) readActivity(ctx context.Context, files []string) (activity, err
 		writers:    map[string]bool{},
 		signers:    map[string]bool{},
 		otherRings: map[string]string{},
+		keys:       map[string][]string{},
 		recorded:   map[vaultlog.Principal]bool{},
 	}
 
@@ -153,6 +155,10 @@ func (c *Check) readActivity(ctx context.Context, files []string) (activity, err
 			return nil
 		}
 		a.writers[name] = a.writers[name] || c.isCurrent(r.Time)
+		if r.Event == audit.EventJWKS {
+			full, _ := r.Full() // the job reports a record that cannot be read
+			a.keys[name] = full.TransitKeys
+		}
 		if c.isCurrent(r.Time) && (r.Event == audit.EventToken || r.Event == audit.EventCanary) {
 			known := c.hasKey(string(r.Ring))
 			a.signers[name] = a.signers[name] || known
@@ -174,6 +180,11 @@ func (c *Check) checkActivity(a activity) (err error) {
 	for ring, name := range a.otherRings {
 		if a.signers[name] || !anyOwn {
 			unknown = append(unknown, ring)
+		}
+	}
+	for name, keys := range a.keys {
+		if a.signers[name] {
+			unknown = append(unknown, slices.DeleteFunc(keys, c.hasKey)...)
 		}
 	}
 	for sender, latest := range c.latestRequests() { // heads may just have been enabled

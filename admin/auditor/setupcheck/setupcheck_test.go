@@ -145,6 +145,13 @@ func TestCheck(t *testing.T) {
 		"replica that is gone":    {func(s *site) { s.Replicas = []string{"app1"}; s.issue("app2", "es", earlier) }, "ok [app1]"},
 		"unreadable Vault log":    {func(s *site) { s.store(0, "vault.xz", bytes.NewBufferString(xz)); s.lostMark = true }, "xz files"},
 		"unreadable records":      {func(s *site) { s.store(0, "signet.xz", bytes.NewBufferString(xz)) }, "xz files"},
+		"unused key that the configuration lacks": {func(s *site) {
+			s.record("app1", now, audit.Record{Event: audit.EventJWKS, TransitKeys: []string{"es", "github-app"}})
+		}, "the records use github-app, which"},
+		"key that was removed": {func(s *site) {
+			s.record("app1", 2*now, audit.Record{Event: audit.EventJWKS, TransitKeys: []string{"es", "github-app"}})
+			s.record("app1", now, audit.Record{Event: audit.EventJWKS, TransitKeys: []string{"es"}})
+		}, "ok [app1]"},
 		"no heads": {func(s *site) {
 			s.head = ""
 			s.issue("app2", "es", now)
