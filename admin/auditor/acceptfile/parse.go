@@ -22,7 +22,7 @@ var (
 	// the reason, and still accepts the ID after a rollback.
 	scopeCell = regexp.MustCompile(`(?:^|[,;\t] *)([a-z_]+)@(\d{4}-\d\d-\d\d)$`)
 	// idForm matches a request ID or a synthetic ID. It decides only about notes.
-	idForm = regexp.MustCompile(`^([[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|log_raw|(day|jti|token|salt|anchors|import|restore|backup|key_config):.+)$`)
+	idForm = regexp.MustCompile(`^([[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|log_raw|(day|jti|token|salt|anchors|heads|gap|import|restore|backup|key_config):.+)$`)
 )
 
 const cellSeparators = ",;\t"

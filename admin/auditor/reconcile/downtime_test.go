@@ -111,12 +111,7 @@ func TestTimeWithoutReplica(t *testing.T) {
 			got := compare(t, n.periodConfig(), t.TempDir())
 			expect.Equal(t, "gaps", gapIDs(got.findings), test.want)
 
-			cfg := n.periodConfig()
-			cfg.Accepted = map[string]reconcile.Acceptance{}
-			for _, id := range test.want {
-				cfg.Accepted[id] = reconcile.Acceptance{}
-			}
-			compare(t, cfg, t.TempDir()).wantKinds(t, "with the gaps accepted")
+			compare(t, accepting(n.periodConfig(), test.want...), t.TempDir()).wantKinds(t, "with the gaps accepted")
 		})
 	}
 }

@@ -57,9 +57,8 @@ func TestBatchWithoutHeadIsInconclusive(t *testing.T) {
 				})
 				cfg := w.config()
 				cfg.Since = w.entries[w.eventStart].time.Add(test.since - time.Millisecond)
-				cfg.Accepted = map[string]reconcile.Acceptance{test.accepted: {}}
 
-				got := compare(t, cfg, t.TempDir())
+				got := compare(t, accepting(cfg, test.accepted), t.TempDir())
 				got.wantKinds(t, name, test.want...)
 				if got.summary.Verdict == reconcile.Inconclusive {
 					expect.Equal(t, "ID", got.findings[0].RequestID, id)

@@ -62,8 +62,6 @@ type Comparison struct {
 	// apart; see [reconcile.TimelineByActor].
 	TimelineByActor []reconcile.Row `json:"-"`
 	AcceptedByActor []reconcile.Row `json:"-"`
-	// Caveat qualifies the verdict. It is also the first of the Notes.
-	Caveat string `json:"caveat,omitempty"`
 	// AncestorsNote is [reconcile.Summary.AncestorsNote].
 	AncestorsNote string `json:"-"`
 	// Reason explains why the comparison was skipped or is incomplete.
@@ -105,7 +103,6 @@ func NewComparison(result *reconcile.Result, since time.Time) Comparison {
 		Listed:        result.Findings[:min(len(result.Findings), maxFindings)],
 		Accepted:      reconcile.Timeline(result.Accepted),
 		Notes:         s.Notes,
-		Caveat:        s.Caveat,
 		AncestorsNote: s.AncestorsNote,
 		From:          s.From,
 		To:            s.To,

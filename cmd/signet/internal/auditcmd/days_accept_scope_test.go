@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,6 +49,9 @@ func TestAcceptedDoubtCoversNoForgery(t *testing.T) {
 // Without a head, nothing tells a restored record from a forged one.
 func TestAcceptedSignatureCoversNoLaterRecord(t *testing.T) {
 	c := newStall(t)
+	for _, lines := range c.chunks {
+		lines.text = strings.ReplaceAll(lines.text, "signet-head-", "no-head-")
+	}
 	id := regexp.MustCompile(`ID ([-0-9a-f]{36})`).FindStringSubmatch(c.runAt(3, clitest.ExitFound))[1]
 	c.audit(clitest.ExitOK, "accept "+id+byAnn)
 

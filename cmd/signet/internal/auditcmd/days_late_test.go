@@ -112,9 +112,13 @@ func TestLateLineOfLostResponseIsNoMisuse(t *testing.T) {
 	c.now = march(1, 11)
 	batch := c.records.Seq + 1
 	c.addRecord(audit.Record{Event: audit.EventToken, Batch: batch, JTI: "late", Ring: "es", KeyVersion: 1, Input: "Zm9yZ2Vk"})
+	head := c.records.HeadFor("Zm9yZ2Vk")
 	c.addRecord(audit.Record{Event: audit.EventBatch, Batch: batch, Items: 1, Outcome: audit.OutcomeUnknown})
 	c.flush()
-	c.signOnStandby(c.identity, c.now.Add(30*time.Second), march(3, 12))
+	c.now = c.now.Add(30 * time.Second)
+	c.signWithHead("Zm9yZ2Vk", "late", head)
+	c.chunks = append(c.chunks, &chunk{"vault.standby", c.vaultLog.String(), c.now, march(3, 12)})
+	c.vaultLog.Reset()
 
 	c.identity.SecretID = "2026-03-01T12:00:00Z"
 	for day := 2; day <= 5; day++ {

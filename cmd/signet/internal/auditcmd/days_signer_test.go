@@ -89,5 +89,5 @@ func TestDeletedSignatureStillLeadsToIncident(t *testing.T) {
 	lines.arrives = never
 	out := c.night(3, clitest.ExitFound, "clean open")
 
-	clitest.WantContains(t, out, "clean now", incidentLink)
+	clitest.WantContains(t, out, "clean now", incidentLink, "accessor hmac-sha256:")
 }

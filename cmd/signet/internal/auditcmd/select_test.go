@@ -63,14 +63,14 @@ func TestFlagsReplaceAuditorSettings(t *testing.T) {
 	c.audit(clitest.ExitOK, "reconcile --vault-log logs/*/*/vault.* --records logs/*/*/signet.*"+march2To4)
 }
 
-func TestDayWithoutFilesIsNeverClean(t *testing.T) {
+// The logs show that no line is missing, but a list of tokens relies on the files of its own days.
+func TestDayWithoutFiles(t *testing.T) {
 	c := newCollector(t, 4)
 	c.byArrival = true
 	c.delay("", march(3, 0), march(4, 0), march(4, 0)) // no chain is broken
 	c.deliver(march(5, 3))
-	for _, line := range []string{"reconcile" + march2To4, checkReport + march2To4, "tokens" + march2To4, "days --max-days 1 --until 2026-03-04"} {
-		clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "files are missing for 2026-03-03;")
-	}
+	c.audit(clitest.ExitOK, "reconcile"+march2To4)
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+march2To4), "files are missing for 2026-03-03;")
 }
 
 func TestMonthOfInstallationSaysWhatToType(t *testing.T) {
