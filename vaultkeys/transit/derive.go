@@ -13,9 +13,9 @@ import (
 type Deriver struct {
 	Vault ReadWriter
 	Paths Paths
-	// Emit, if non-nil, receives an issuance record for each derivation, so that an auditor
-	// can tell Signet's derivations from an attacker's. It must not block, because keys
-	// must load even while records cannot be written.
+	// Emit, if non-nil, receives a record before each request and after each response, so
+	// that an auditor can tell Signet's derivations from an attacker's. It must not block,
+	// because keys must load even while records cannot be written.
 	Emit func(audit.Record)
 }
 
@@ -29,6 +29,10 @@ func (d *Deriver) Derive(ctx context.Context, key string, version int, label str
 	}
 	var out struct {
 		HMAC string `json:"hmac"`
+	}
+
+	if d.Emit != nil {
+		d.Emit(audit.Record{Event: audit.EventDeriving, Ring: key, KeyVersion: version})
 	}
 	meta, err := d.Vault.Write(ctx, d.Paths.HMAC(key), in, &out)
 	if err != nil {

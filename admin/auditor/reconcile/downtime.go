@@ -34,6 +34,8 @@ type uptime struct {
 	logscan.Span
 
 	started, stopped bool // whether its first record is a start, and its last a stop
+	// recordsIntents is set if the process's release writes an intent record for a derivation.
+	recordsIntents bool
 }
 
 // addUptime extends the replica's last uptime to r, or begins another.
