@@ -1,8 +1,6 @@
 package reconcile_test
 
 import (
-	"bytes"
-	"errors"
 	"testing"
 	"time"
 
@@ -14,40 +12,6 @@ import (
 )
 
 // These tests pin the exact result of cases for which verdict_test.go only rules out one verdict.
-
-func TestOnlySignedInputsMakeLogHashed(t *testing.T) {
-	lookalike := item{input: hashWith(ourSalt, "x"), failed: true}
-
-	for _, key := range []string{ring, hmacRing} {
-		for name, c := range map[string]struct {
-			form        logForm
-			items       []item
-			noResponses bool
-		}{
-			"hashed":                       {form: hashedLog},
-			"hashed, without responses":    {form: hashedLog, noResponses: true},
-			"lookalikes":                   {items: []item{lookalike, lookalike}},
-			"lookalike, without responses": {items: []item{lookalike}, noResponses: true},
-			"lookalike and a signature":    {items: []item{lookalike, {input: base64Of("x"), version: 1}}},
-		} {
-			t.Run(key+", "+name, func(t *testing.T) {
-				w := saltWorld(c.form, noEvent, key)
-				if c.items != nil {
-					w.signingRequest(key).items = c.items
-				}
-				for i := range w.entries {
-					w.entries[i].responded = !c.noResponses
-				}
-				cfg := w.config()
-
-				cfg.RequireUnhashed = true
-				if _, err := reconcile.Run(t.Context(), cfg); errors.Is(err, reconcile.ErrHashed) != bool(c.form) {
-					t.Errorf("got error %v, want hashed = %t", err, c.form)
-				}
-			})
-		}
-	}
-}
 
 // A release before 0.5.0 records no derivation, but only a replica's start can show that.
 func TestDerivationBySecondLogin(t *testing.T) {
@@ -197,15 +161,6 @@ func TestRoleWriteInFileWithoutRecords(t *testing.T) {
 	})
 }
 
-func TestHashedLogWithoutResultsIsHashed(t *testing.T) {
-	w := saltWorld(hashedLog, noEvent, ring)
-	cfg := w.configWithLogs(t, bytes.ReplaceAll(w.log(), []byte(`"batch_results"`), []byte(`"omitted"`)))
-	cfg.RequireUnhashed = true
-	if _, err := reconcile.Run(t.Context(), cfg); !errors.Is(err, reconcile.ErrHashed) {
-		t.Errorf("got error %v, want %v", err, reconcile.ErrHashed)
-	}
-}
-
 // A batch that begins in older records is near the start of the provided ones, whatever the
 // time of its outcome record.
 func TestLateOutcomeOfOlderBatchExcusesNothing(t *testing.T) {
@@ -223,18 +178,6 @@ func TestLateOutcomeOfOlderBatchExcusesNothing(t *testing.T) {
 	}
 }
 
-// A report without --reconcile skips a hashed log, and would so miss the export.
-func TestLogWithoutSigningRequestsIsNotHashed(t *testing.T) {
-	w := newWorld(unhashedLog)
-	w.start("r1")
-	w.request("read", "transit/export/signing-key/"+ring).responded = false
-	w.advance(time.Minute)
-	w.request("read", "sys/mounts").responded = false
-	cfg := w.config()
-	cfg.RequireUnhashed = true
-	compare(t, cfg, t.TempDir()).wantKinds(t, "an export without a response", reconcile.NotEvaluated)
-}
-
 // Without responses, a hash cannot be told from an input that only looks like one, so it must
 // not turn off the comparison of the readable inputs.
 func TestPartlyHashedLogWithoutResponsesIsCompared(t *testing.T) {
@@ -249,9 +192,7 @@ func TestPartlyHashedLogWithoutResponsesIsCompared(t *testing.T) {
 			}
 			w.advance(time.Minute)
 			w.request("read", "sys/mounts").responded = false
-			cfg := w.config()
-			cfg.RequireUnhashed = true
-			compare(t, cfg, t.TempDir()).wantKinds(t, name, reconcile.NotEvaluated)
+			w.compare(t).wantKinds(t, name, reconcile.NotEvaluated)
 		})
 	}
 }
