@@ -224,7 +224,7 @@ func (f *file) sync(upTo int64) error {
 		return nil
 	}
 	if err := f.fsync(f.f); err != nil {
-		f.failedUpTo = written
+		f.failedUpTo = f.written.Load() // the failure may also concern what was written meanwhile
 		return syncError(err)
 	}
 	f.synced = written

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -12,6 +14,7 @@ import (
 
 	"signet/audit"
 	"signet/audit/journal"
+	"signet/testutil"
 )
 
 // withDisk returns a change to the configuration that calls syncFile in place of each fsync of
@@ -133,4 +136,35 @@ func TestSyncFailure(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The kernel reports a failure once, and it can concern pages that were written during the call.
+func TestFailedSyncCoversConcurrentWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fail := make(chan error)
+		j := newTestJournal(t, withDisk(func() error { return <-fail }))
+		results := make(chan error)
+		for _, jti := range []string{"a", "b"} {
+			go func() {
+				_, err := j.RecordIntent(newRequests(jti))
+				results <- err
+			}()
+			for !strings.Contains(string(testutil.ReadFile(t, j.path)), `"jti":"`+jti+`"`) {
+				runtime.Gosched()
+			}
+			if jti == "a" {
+				synctest.Wait() // until the first fsync has begun
+			}
+		}
+		j.Flush() // returns once b's write has been counted
+
+		fail <- syscall.EIO
+		close(fail)
+
+		for range 2 {
+			if err := <-results; !errors.Is(err, journal.ErrNotWritten) {
+				t.Errorf("got error %v, want ErrNotWritten", err)
+			}
+		}
+	})
 }
