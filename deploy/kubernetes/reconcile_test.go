@@ -147,18 +147,20 @@ func TestJobThatCannotRunIsRejected(t *testing.T) {
 		values []string
 		want   string
 	}{
-		"only since":       {[]string{auditSince, noJobFlags}, "needs both logs"},
-		"no records":       {[]string{"reconcile: {flags: [--vault-log, a]}"}, "add --records to"},
-		"--since":          {[]string{datedLogs, "reconcile: {flags: [--since=2d]}"}, "remove --since=2d from"},
-		"no results":       {results(""), nowhere},
-		"no mount":         {results("/results2"), nowhere},
-		"relative":         {results("results"), nowhere},
-		"/tmp":             {results("/tmp/results"), nowhere},
-		"emptyDir":         {volume(", emptyDir: {}"), nowhere},
-		"no source":        {volume(""), nowhere},
-		"read-only claim":  {volume(", persistentVolumeClaim: {claimName: a, readOnly: true}"), nowhere},
-		"read-only mount":  {mounts("{name: results, mountPath: /results, readOnly: true}"), nowhere},
-		"read-only inside": {append(results("/results/a"), mounts("{name: results, mountPath: /results/a, readOnly: true}, {name: results, mountPath: /results}")...), nowhere},
+		"only since":        {[]string{auditSince, noJobFlags}, "needs both logs"},
+		"no records":        {[]string{"reconcile: {flags: [--vault-log, a]}"}, "add --records to"},
+		"--since":           {[]string{datedLogs, "reconcile: {flags: [--since=2d]}"}, "remove --since=2d from"},
+		"no results":        {results(""), nowhere},
+		"no mount":          {results("/results2"), nowhere},
+		"relative":          {results("results"), nowhere},
+		"/tmp":              {results("/tmp/results"), nowhere},
+		"emptyDir":          {volume(", emptyDir: {}"), nowhere},
+		"no source":         {volume(""), nowhere},
+		"inline CSI volume": {volume(", csi: {driver: a}"), nowhere},
+		"read-only NFS":     {volume(", nfs: {server: a, path: /, readOnly: true}"), nowhere},
+		"read-only claim":   {volume(", persistentVolumeClaim: {claimName: a, readOnly: true}"), nowhere},
+		"read-only mount":   {mounts("{name: results, mountPath: /results, readOnly: true}"), nowhere},
+		"read-only inside":  {append(results("/results/a"), mounts("{name: results, mountPath: /results/a, readOnly: true}, {name: results, mountPath: /results}")...), nowhere},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := render(jobValues(t, c.values...))
