@@ -34,7 +34,11 @@ func (r *Registry) resolve(f *file, entry *fileEntry) (resolved *Client, violati
 		if problem != "" {
 			rule.issuer = Issuer{Name: rule.name}
 			rule.at.Field = entry.field + "." + key
-			violations = append(violations, rule.at.Finding(finding.Fail, problem, remedy))
+			violation := rule.at.Finding(finding.Fail, problem, remedy)
+			if _, own := f.issuers[rule.name]; !own && len(r.issuers[rule.name]) == 0 {
+				violation.Topic = UnknownIssuer
+			}
+			violations = append(violations, violation)
 		}
 		rule.at = strictyaml.Position{} // so that identical entries in two files compare equal
 		return rule
@@ -55,8 +59,8 @@ func (r *Registry) resolve(f *file, entry *fileEntry) (resolved *Client, violati
 	return resolved, violations
 }
 
-// UnknownIssuer starts the problem of a rule whose issuer no file defines.
-const UnknownIssuer = "unknown issuer "
+// UnknownIssuer is the [finding.Finding.Topic] of a rule whose issuer no file defines.
+const UnknownIssuer = "unknown issuer"
 
 // lookupIssuer resolves an issuer name that is referenced in f. A rejected issuer does not
 // invalidate the clients that reference it. Instead, it resolves to an Issuer that has only
@@ -67,7 +71,7 @@ func (r *Registry) lookupIssuer(f *file, name string) (issuer Issuer, problem, r
 	}
 	found := r.issuers[name]
 	if len(found) == 0 {
-		return Issuer{}, UnknownIssuer + strictyaml.Quote(name), r.issuerRemedy(name)
+		return Issuer{}, "unknown issuer " + strictyaml.Quote(name), r.issuerRemedy(name)
 	}
 	if other := conflictingFile(found, found[0].entry); other != nil {
 		problem = fmt.Sprintf("%s and %s have conflicting definitions of issuer %s", filepath.Base(found[0].file.path), filepath.Base(other.path), name)

@@ -37,7 +37,7 @@ func (t *target) checkAccepted(text, edited string) error {
 		}
 		for _, v := range rejections(errs, id) {
 			// Without the configuration, the other clients files are unknown.
-			if t.cfg != nil || !strings.HasPrefix(v.Problem, clients.UnknownIssuer) {
+			if t.cfg != nil || v.Topic != clients.UnknownIssuer {
 				reasons = append(reasons, fmt.Sprintf("%s: %s; %s", v.Where, v.Problem, v.Remedy))
 			}
 		}
