@@ -61,7 +61,7 @@ func (c *Canary) Run(ctx context.Context, interval time.Duration, logger *slog.L
 		// the log.
 		outage.LogCause(logger, err, fault)
 		if fault == netfault.NotResponding {
-			fault = cmp.Or(netfault.Describe(err.Error()), fault)
+			fault = cmp.Or(netfault.Describe(err), fault)
 		}
 		c.full.Store(redisconn.IsFull(err))
 		c.fault.Store(fault)

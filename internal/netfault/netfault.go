@@ -3,40 +3,55 @@
 // unauthenticated readers.
 package netfault
 
-import "strings"
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"syscall"
+)
 
 // NotResponding is the phrase for a timeout.
 const NotResponding = "is not responding"
 
-// faults maps the messages of packages net, crypto/tls and crypto/x509 to phrases. The first
-// match wins.
-var faults = []struct {
-	phrase   string
-	messages []string
-}{
-	{"has a certificate from an untrusted CA", []string{"certificate signed by unknown authority"}},
-	{"has a certificate that has expired or is not yet valid", []string{"certificate has expired or is not yet valid"}},
-	{"has a certificate for another host name", []string{"certificate is valid for", "certificate is not valid for any names", "cannot validate certificate for"}},
-	{"has a certificate that cannot be verified", []string{"failed to verify certificate"}},
-	{"is rejecting the TLS handshake or Signet's client certificate", []string{"remote error: tls:"}},
-	{"does not use TLS on the configured port", []string{"HTTP response to HTTPS client", "does not look like a TLS handshake"}},
-	{"has a host name that cannot be resolved", []string{"no such host", ": lookup "}}, // the DNS server may itself refuse or time out
-	{"is refusing connections", []string{"connection refused"}},
-	{"is unreachable over the network", []string{"no route to host", "network is unreachable"}},
-	{"is closing connections", []string{"connection reset", "broken pipe", "EOF"}},
-	{NotResponding, []string{"timeout", "timed out", "deadline exceeded"}},
-}
-
 // Describe returns a phrase that completes a sentence about a server, as in "Vault is
-// refusing connections", or "" if message does not describe a failed connection. It takes
-// the text of the error, because client libraries do not always preserve the error's type.
-func Describe(message string) string {
-	for _, f := range faults {
-		for _, m := range f.messages {
-			if strings.Contains(message, m) {
-				return f.phrase
-			}
-		}
+// refusing connections", or "" if err is not the error of a failed connection.
+func Describe(err error) string {
+	is := func(targets ...error) bool {
+		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+	}
+	invalid, isInvalid := errors.AsType[x509.CertificateInvalidError](err)
+	op, isOp := errors.AsType[*net.OpError](err)
+	netErr, isNet := errors.AsType[net.Error](err)
+
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "has a certificate from an untrusted CA"
+	case isInvalid && invalid.Reason == x509.Expired:
+		return "has a certificate that has expired or is not yet valid"
+	case errors.As(err, new(x509.HostnameError)):
+		return "has a certificate for another host name"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return "has a certificate that cannot be verified"
+	case isOp && op.Op == "remote error": // crypto/tls received an alert
+		return "is rejecting the TLS handshake or Signet's client certificate"
+	case is(http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
+		return "does not use TLS on the configured port"
+	case errors.As(err, new(*net.DNSError)): // the DNS server may itself refuse or time out
+		return "has a host name that cannot be resolved"
+	case is(syscall.ECONNREFUSED):
+		return "is refusing connections"
+	case is(syscall.EHOSTUNREACH, syscall.ENETUNREACH):
+		return "is unreachable over the network"
+	case is(syscall.ECONNRESET, syscall.EPIPE, io.EOF, io.ErrUnexpectedEOF):
+		return "is closing connections"
+	case is(context.DeadlineExceeded, os.ErrDeadlineExceeded), isNet && netErr.Timeout():
+		return NotResponding
 	}
 	return ""
 }

@@ -15,8 +15,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -103,16 +101,11 @@ func NewClient(caFile string) (*http.Client, error) {
 
 // Remedy suggests a fix for a certificate verification error. For an unknown CA or any
 // unrecognized error, it returns trustAdvice, which should explain how to trust a CA.
-// Remedy matches on crypto/x509's error text, because intermediate packages discard the
-// error type.
 func Remedy(err error, trustAdvice string) string {
-	contains := func(texts ...string) bool {
-		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
-	}
-	switch {
-	case contains("certificate has expired or is not yet valid"):
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
 		return "renew the server's certificate, or correct the local clock"
-	case contains("certificate is valid for", "certificate is not valid for any names", "cannot validate certificate for"):
+	}
+	if errors.As(err, new(x509.HostnameError)) {
 		return "use a hostname that the server's certificate covers"
 	}
 	return trustAdvice

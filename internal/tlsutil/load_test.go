@@ -98,7 +98,7 @@ func TestRemedy(t *testing.T) {
 	t.Parallel()
 	certificate := &x509.Certificate{DNSNames: []string{"a.example.com"}}
 	for want, errs := range map[string][]error{
-		"trust the CA": {x509.UnknownAuthorityError{}},
+		"trust the CA": {x509.UnknownAuthorityError{}, errors.New("a proxy says: certificate has expired or is not yet valid")},
 		"renew the server's certificate, or correct the local clock": {x509.CertificateInvalidError{Reason: x509.Expired}},
 		"use a hostname that the server's certificate covers": {
 			x509.HostnameError{Certificate: certificate, Host: "b.example.com"},

@@ -104,6 +104,8 @@ func loginError(err error, policy *retryPolicy) error {
 		e.Path = apiErr.Path
 		e.Status = apiErr.Status
 		e.Messages = apiErr.Messages
+		e.Remedy = apiErr.Remedy
+		e.Cause = apiErr.Cause
 	}
 
 	switch {

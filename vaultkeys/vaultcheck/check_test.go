@@ -480,6 +480,21 @@ func TestLoginsRejected(t *testing.T) {
 	}
 }
 
+func TestRejectedLoginGivesAdviceOnce(t *testing.T) {
+	f := newFixture(t)
+	f.cfg.IssuerTokenFile = true
+	f.issuer.fail["auth/token/lookup-self"] = fmt.Errorf("%w: %w", vaultapi.ErrLoginRejected, &vaultapi.Error{
+		Messages: []string{"invalid token"}, Remedy: vaultapi.TokenFileRemedy,
+	})
+
+	report, err := vaultcheck.Run(t.Context(), f.cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	expect.Equal(t, "times advised", strings.Count(fmt.Sprint(report), vaultapi.TokenFileRemedy), 1)
+}
+
 // The test runs the check repeatedly to expose any dependence on map iteration order.
 func TestFindingsOrderIsStable(t *testing.T) {
 	var first []string
