@@ -30,7 +30,7 @@ func TestMissingPeriod(t *testing.T) {
 		future    = ", which is in the future"
 	)
 
-	abbreviate := strings.NewReplacer("2026-03-01 ", "", "2026-03-01T", "", ":00:00Z", "", ":00:00", "")
+	abbreviate := strings.NewReplacer("2026-03-01 ", "", "2026-03-01T", "", ":00:00Z", "", ":00:00 UTC", "")
 	// The records cover the hours from 10 to 12.
 	for name, c := range map[string]struct {
 		period, log logscan.Span
@@ -75,9 +75,9 @@ func TestMissingPeriod(t *testing.T) {
 func TestMissingAt(t *testing.T) {
 	coverage := logmerge.Coverage{Log: hours(10, 12)}
 	for at, want := range map[int]string{
-		8:  "Vault's audit log starts at 2026-03-01 10:00:00 and does not cover 2026-03-01 08:00:00; include the older files",
+		8:  "Vault's audit log starts at 2026-03-01 10:00:00 UTC and does not cover 2026-03-01 08:00:00 UTC; include the older files",
 		11: "",
-		14: "Vault's audit log ends at 2026-03-01 12:00:00 and does not cover 2026-03-01 14:00:00; include the newer files",
+		14: "Vault's audit log ends at 2026-03-01 12:00:00 UTC and does not cover 2026-03-01 14:00:00 UTC; include the newer files",
 	} {
 		if got := strings.Join(coverage.MissingAt(hour(at), time.Minute), "\n"); got != want {
 			t.Errorf("hour %d: got %q, want %q", at, got, want)

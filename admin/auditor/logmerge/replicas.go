@@ -62,7 +62,7 @@ func (c *Coverage) ReplicasString(period logscan.Span) string {
 			text += " from " + humanize.Time(r.From)
 		}
 		if atEnd {
-			text += " until " + humanize.Time(r.To)
+			text += " until " + humanize.TimeWithZone(r.To)
 		}
 		all = append(all, text)
 	}

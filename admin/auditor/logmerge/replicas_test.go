@@ -26,7 +26,7 @@ func TestReplicasInPeriod(t *testing.T) {
 		replicaWith(commands, hours(1, 20)),
 	})
 	expected := []string{"always", "early", "late", "paused", "never"}
-	shorten := strings.NewReplacer(humanize.Time(hour(5)), "05", humanize.Time(hour(15)), "15")
+	shorten := strings.NewReplacer(humanize.TimeWithZone(hour(5)), "05", humanize.Time(hour(15)), "15")
 
 	for name, c := range map[string]struct {
 		period                 logscan.Span

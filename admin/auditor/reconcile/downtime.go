@@ -121,7 +121,7 @@ func (r *run) addDowntime(gap, period logscan.Span) {
 			Kind:      NotEvaluated,
 			Time:      from,
 			RequestID: gapPrefix + day.Format(time.DateOnly) + "T" + timeOfDay(part.From) + "-" + timeOfDay(part.To),
-			Description: "no replica is known to have run between " + humanize.Time(part.From) + " and " + humanize.Time(part.To) +
+			Description: "no replica is known to have run between " + humanize.Time(part.From) + " and " + humanize.TimeWithZone(part.To) +
 				", so both logs may have lost that time; restore the lost lines (docs/operations.md#signetreconcilefailed), or accept the gap if Signet was down",
 		})
 	}

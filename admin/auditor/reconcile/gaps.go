@@ -41,7 +41,7 @@ func (r *run) evaluateGaps() {
 				Replica: rep.name,
 				Description: fmt.Sprintf(
 					"records of %s are missing between %s and %s; provide both logs for that time",
-					rep.name, humanize.Time(gaps[i].From), humanize.Time(gaps[i].To)),
+					rep.name, humanize.Time(gaps[i].From), humanize.TimeWithZone(gaps[i].To)),
 			})
 		}
 	}

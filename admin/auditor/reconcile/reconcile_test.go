@@ -745,7 +745,7 @@ func TestPeriodCoverage(t *testing.T) {
 		"no period":             {},
 		"within a minute":       {since: at(11, 59, 20), until: at(12, 2, 10)},
 		"before both logs":      {since: at(11, 58, 0), missing: 2, message: "starts at"},
-		"after both logs":       {until: at(13, 0, 0), missing: 2, message: "ends at 2026-11-27 12:01:20 and does not cover 2026-11-27 13:00:00"},
+		"after both logs":       {until: at(13, 0, 0), missing: 2, message: "ends at 2026-11-27 12:01:20 UTC and does not cover 2026-11-27 13:00:00 UTC"},
 		"audit log starts late": {since: at(11, 59, 10), log: lateLog, missing: 1, message: "Vault's audit log starts at"},
 	} {
 		cfg := w.config()

@@ -132,7 +132,7 @@ func TestCheck(t *testing.T) {
 		"host that is gone":       {func(s *site) { s.sign("app2", "es", earlier, canary) }, "ok [app1]"},
 		"ring that is gone":       {func(s *site) { s.issue("app2", "old", earlier); s.issue("app2", "es", now) }, "ok [app1 app2]"},
 		"another deployment":      {func(s *site) { s.issue("other", "theirs", now) }, "ok [app1 other]"},
-		"host without a shipper":  {func(s *site) { s.sign("app2", "es", now, canary) }, "of app2 from 127.0.0.1, but no records"},
+		"host without a shipper":  {func(s *site) { s.sign("app2", "es", now, canary) }, "(SecretID for app2) from 127.0.0.1, but no records"},
 		"new ring":                {func(s *site) { s.issue("app1", "rs", now) }, "the records use rs, which"},
 		"no known ring":           {func(s *site) { s.Keys[0].Name = "typo" }, "the records use es, which"},
 		"stalled Vault log":       {func(s *site) { s.lostMark = true }, "lack the hash"},
@@ -155,7 +155,7 @@ func TestCheck(t *testing.T) {
 		"no heads": {func(s *site) {
 			s.head = ""
 			s.issue("app2", "es", now)
-		}, "no head for the signatures of the issuer (signet-issuer) of app2 from"},
+		}, "no head for the signatures of signet-issuer (SecretID for app2) from"},
 		"heads were just enabled": {func(s *site) {
 			s.head = ""
 			s.issue("app1", "es", 30*time.Second)
@@ -172,7 +172,7 @@ func TestCheck(t *testing.T) {
 		}, "the records use rs, which"},
 		"fixed input in a larger batch": {func(s *site) {
 			s.sign("app2", "es", now, vaultlogtest.Item{Input: probeInput}, canary)
-		}, "of app2 from 127.0.0.1, but no records"},
+		}, "(SecretID for app2) from 127.0.0.1, but no records"},
 		"key of the same name on another mount": {func(s *site) {
 			own := s.log
 			s.log = vaultlogtest.New(&s.vaultLog, vaultlogtest.Config{Mount: "theirs", MountAccessor: "transit_theirs"})

@@ -36,10 +36,10 @@ func (s *Summary) Missing(expected []string, period logscan.Span) []string {
 
 		atStart, atEnd := s.Coverage.FallsShort(r.Span, period)
 		if atStart && !e.started {
-			messages = append(messages, "the records of replica "+r.Name+" begin at "+humanize.Time(r.From)+" without a start; include its older files")
+			messages = append(messages, "the records of replica "+r.Name+" begin at "+humanize.TimeWithZone(r.From)+" without a start; include its older files")
 		}
 		if atEnd && !e.stopped {
-			messages = append(messages, "the records of replica "+r.Name+" end at "+humanize.Time(r.To)+" without a stop; unless it crashed then, include its newer files")
+			messages = append(messages, "the records of replica "+r.Name+" end at "+humanize.TimeWithZone(r.To)+" without a stop; unless it crashed then, include its newer files")
 		}
 	}
 	return messages

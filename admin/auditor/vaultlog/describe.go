@@ -7,7 +7,7 @@ import (
 )
 
 // Describe returns the principal's [Principal.Name], followed by the details that tell apart
-// the operators who share that name. Unlike the name, the description may be reworded.
+// the operators who share that name.
 func (p *Principal) Describe() string {
 	name := p.Name()
 	if p.title != "" { // one of Signet's roles, whose tokens change all the time

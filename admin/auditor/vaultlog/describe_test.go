@@ -16,9 +16,9 @@ func TestDescribe(t *testing.T) {
 		identity vaultlogtest.Identity
 		want     string
 	}{
-		{vaultlogtest.Identity{Host: "app1"}, `the issuer \(signet-issuer\) of app1`},
-		{vaultlogtest.Identity{DisplayName: "token", Accessor: "a", Policies: operator}, `a token made by hand \(` + ids + `, policies default and signet-key-operator\)`},
-		{vaultlogtest.Identity{DisplayName: "token", Accessor: "b", Policies: operator}, `a token made by hand \(` + ids + `, policies default and signet-key-operator\)`},
+		{vaultlogtest.Identity{Host: "app1"}, `signet-issuer \(SecretID for app1\)`},
+		{vaultlogtest.Identity{DisplayName: "token", Accessor: "a", Policies: operator}, `a manually created Vault token \(` + ids + `, policies default and signet-key-operator\)`},
+		{vaultlogtest.Identity{DisplayName: "token", Accessor: "b", Policies: operator}, `a manually created Vault token \(` + ids + `, policies default and signet-key-operator\)`},
 		{vaultlogtest.Identity{DisplayName: "token-ada", Policies: []string{"root"}}, `a root token \(` + ids + `, display name "token-ada"\)`},
 		{vaultlogtest.Identity{DisplayName: "oidc-ada", Role: "admins", Policies: operator}, `admins \(entity \S{8}, display name "oidc-ada"\)`},
 	} {

@@ -1019,10 +1019,10 @@ func TestNames(t *testing.T) {
 // controls it.
 func TestManualToken(t *testing.T) {
 	for want, identity := range map[string]vaultlogtest.Identity{
-		"the issuer (signet-issuer) of app1": {Host: "app1"},
-		"a token made by hand":               {Host: "app1", DisplayName: "token-approle"},
-		"a root token":                       {Host: "app1", DisplayName: "token", Policies: []string{"root"}},
-		"root":                               {Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}},
+		"signet-issuer (SecretID for app1)": {Host: "app1"},
+		"a manually created Vault token":    {Host: "app1", DisplayName: "token-approle"},
+		"a root token":                      {Host: "app1", DisplayName: "token", Policies: []string{"root"}},
+		"root":                              {Role: vaultlogtest.NoRole, DisplayName: "root", Policies: []string{"root"}},
 	} {
 		all, _ := scanText(t, singleRequestLog(t, vaultlogtest.Config{}, vaultlogtest.Request{Path: "transit/sign/k", Requester: identity}), vaultlog.Filter{})
 		if len(all) != 1 {

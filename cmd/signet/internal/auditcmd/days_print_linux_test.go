@@ -6,7 +6,6 @@ import (
 
 	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
-	"signet/testutil/expect"
 )
 
 func TestOpenDayTurnsTheVerdictRed(t *testing.T) {
@@ -33,10 +32,8 @@ func TestDaysOnATerminalFoldsOnlyProgress(t *testing.T) {
 	clitest.WantContains(t, piped, "a manually created Vault token", "note: replica signet-1 at", "the log of issuance records starts")
 	for line := range strings.SplitSeq(piped, "\n") {
 		wantOnScreen(t, unfolded, line)
-		line = strings.Replace(line, "not_judged: ", "", 1)
-		wantOnScreen(t, screen, strings.SplitN(line, "; ", 2)...) // notices can share a remedy
+		wantOnScreen(t, screen, line)
 	}
-	expect.Equal(t, "remedies for the late start", strings.Count(compact(screen), compact("include the older files")), 1)
 
 	progress := []string{"auditor.vault_log: reading", "finished 2026-03-01"}
 	wantOffScreen(t, screen, progress...)

@@ -92,7 +92,7 @@ func summarizeCheck(r *trace.Report) string {
 func writeRequest(t cli.Table, s *trace.Signature) {
 	writeField(t, "Vault",
 		string(s.Result)+" at "+cli.Time(s.Time)+labeled(" with key version ", numberOrEmpty(s.KeyVersion))+labeled(": ", s.Error),
-		"for "+clarifySenders(shortHash(cmp.Or(s.Role, "an unknown identity")))+labeled(" at ", s.RemoteAddr),
+		"for "+shortHash(cmp.Or(s.Role, "an unknown identity"))+labeled(" at ", s.RemoteAddr),
 		labeled("NOT for Signet: ", s.OutsideReason),
 		"path "+s.Path+", "+s.String(),
 		"request "+s.RequestID)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -32,16 +31,6 @@ func Time(t time.Time) string {
 		return None
 	}
 	return humanize.TimeWithZone(t)
-}
-
-// proseTimePattern matches a time in UTC that is part of a sentence. It does not match the value of
-// a flag, or the start of a range.
-var proseTimePattern = regexp.MustCompile(`((?:\b(?:at|to|and|cover)| until) |\()(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:Z| UTC)?([ ,;:)]|$)`)
-
-// StandardTimes rewrites the times in a message as [Time] formats them. It is for the messages that
-// also appear in JSON or in stored results, where they must not change.
-func StandardTimes(message string) string {
-	return proseTimePattern.ReplaceAllString(message, "${1}${2} ${3} UTC${4}")
 }
 
 // UTC formats t for a table or the start of a range, without naming the zone. It returns
