@@ -72,6 +72,20 @@ func TestMissingPeriod(t *testing.T) {
 }
 
 // `signet audit trace` has no period flags to suggest.
+func TestShortfallsHaveDistinctFacts(t *testing.T) {
+	t.Parallel()
+	facts := map[string]bool{}
+	for _, covered := range []logscan.Span{days(3, 4), days(2, 5)} {
+		coverage := logmerge.NewCoverage(covered, []records.Replica{{Name: "r1", Span: covered}})
+		for _, lack := range coverage.Shortfalls(days(1, 9), time.Minute, march(20)) {
+			facts[lack.Facts] = true
+		}
+	}
+	if len(facts) != 8 {
+		t.Errorf("got %v, want different facts for each log, end and time", facts)
+	}
+}
+
 func TestMissingAt(t *testing.T) {
 	coverage := logmerge.Coverage{Log: hours(10, 12)}
 	for at, want := range map[int]string{

@@ -39,6 +39,7 @@ func (r *run) evaluateGaps() {
 			r.findings.add(&Finding{
 				Kind:    NotEvaluated,
 				Replica: rep.name,
+				Facts:   logscan.Facts("missing_records", gaps[i].From, gaps[i].To),
 				Description: fmt.Sprintf(
 					"records of %s are missing between %s and %s; provide both logs for that time",
 					rep.name, humanize.Time(gaps[i].From), humanize.TimeWithZone(gaps[i].To)),

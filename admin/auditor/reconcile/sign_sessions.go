@@ -290,7 +290,12 @@ func (s *revokedSessions) finish() {
 	// The previous day's run may have lacked a revocation; see [Summary.OutOfPeriod].
 	s.report(func(at time.Time) bool { return at.Before(s.cfg.Since) && s.cfg.Since.Sub(at) <= 24*time.Hour })
 	if s.skipped > 0 {
-		s.findings.add(&Finding{Kind: NotEvaluated, Count: s.skipped, Description: "some session revocations were skipped because there are too many to track, so tokens issued for revoked sessions may go undetected; provide files that cover a shorter period"})
+		s.findings.add(&Finding{
+			Kind:        NotEvaluated,
+			Count:       s.skipped,
+			Facts:       "revocations_overflow",
+			Description: "some session revocations were skipped because there are too many to track, so tokens issued for revoked sessions may go undetected; provide files that cover a shorter period",
+		})
 	}
 }
 

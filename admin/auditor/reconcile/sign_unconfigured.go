@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/records"
 	"signet/admin/auditor/vaultlog"
 	"signet/audit"
@@ -86,7 +87,8 @@ func (l *lackingKeys) finish(results *findings) {
 	}
 	if len(names) > 0 {
 		results.add(&Finding{
-			Kind: NotEvaluated,
+			Kind:  NotEvaluated,
+			Facts: logscan.Facts("unconfigured_keys", slices.Sorted(maps.Keys(names))),
 			Description: "replicas have keys that are not in signet.yaml, so their use was not checked: " + joinNames(slices.Sorted(maps.Keys(names))) +
 				"; copy the replicas' rings, jwts and refresh.mac_key to the auditor's signet.yaml, as they were in this period",
 		})

@@ -64,7 +64,14 @@ func checkAuditHost(t *testing.T, dir string) {
 		t.Errorf("the request %s of the restored gap is listed:\n%s", id, text)
 	}
 
-	expect.Equal(t, "days", outcomesOf(t, h, program), want)
+	got := outcomesOf(t, h, program)
+	// A run renews the digests that covered a description. The days' IDs show that it found nothing new.
+	for _, d := range slices.Concat(got.AfterRun, want.AfterRun) {
+		for i := range d.Findings {
+			d.Findings[i].Digest = ""
+		}
+	}
+	expect.Equal(t, "days", got, want)
 	reconcileAPILog(t, h, program, 0)
 }
 
