@@ -21,6 +21,18 @@ var requestIDForm = regexp.MustCompile(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[
 // IsRequestID reports whether id has the form of a Vault request's ID, unlike log_raw or jti:X.
 func IsRequestID(id string) bool { return requestIDForm.MatchString(id) }
 
+// DayOf returns the midnight that begins the day in a gap: or heads: ID.
+func DayOf(id string) (midnight time.Time, ok bool) {
+	for _, prefix := range []string{gapPrefix, headsPrefix} {
+		if rest, found := strings.CutPrefix(id, prefix); found {
+			date, _, _ := strings.Cut(rest, "T")
+			midnight, err := time.Parse(time.DateOnly, date)
+			return midnight, err == nil
+		}
+	}
+	return time.Time{}, false
+}
+
 // A Scope names what an acceptance covers: one kind of finding, about one request, on one day. An
 // empty Kind or Date matches any.
 type Scope struct {

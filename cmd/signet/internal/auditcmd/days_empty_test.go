@@ -289,13 +289,7 @@ func TestDayOnWhichOutageBeganClosesInFirstRun(t *testing.T) {
 // The job, reconcile and the report give a gap the same ID, so one acceptance serves them all.
 func TestAcceptedGapPassesEveryCommand(t *testing.T) {
 	const id = "gap:2026-03-02T23:53-24:00"
-	c := newOutage(t)
-	c.issueBetween(minutes(-2), minutes(3))
-	c.addRecord(audit.Record{Event: audit.EventStop})
-	c.flush()
-	c.now, c.records = march(3, 2), recordstest.Chain{Replica: "pod-b"}
-	c.addRecord(audit.Record{Event: audit.EventStart})
-	c.issueBetween(march(3, 2), march(3, 2).Add(3*time.Minute))
+	c := newShutdown(t, march(3, 2))
 	c.deliver(march(3, 3))
 	commands := []string{"days --until 2026-03-03", "reconcile" + lastMinutes, checkReport + lastMinutes}
 
@@ -343,3 +337,40 @@ func TestStopDoesNotExcuseLostSuccessor(t *testing.T) {
 
 // withoutZones gives the times in sentences the form that they have in tables and JSON.
 func withoutZones(text string) string { return strings.ReplaceAll(text, " UTC", "") }
+
+// newShutdown returns the logs of a replica that stops at 23:53 on March 2, and starts again at restart.
+func newShutdown(t *testing.T, restart time.Time) *collector {
+	t.Helper()
+	c := newOutage(t)
+	c.issueBetween(minutes(-2), minutes(3))
+	c.addRecord(audit.Record{Event: audit.EventStop})
+	c.flush()
+	c.now, c.records = restart, recordstest.Chain{Replica: "pod-b"}
+	c.addRecord(audit.Record{Event: audit.EventStart})
+	c.issueBetween(restart, restart.Add(3*time.Minute))
+	return c
+}
+
+// closeAsRelease21 stores a clean result of the day that begins at from, as 0.21.0 did.
+func (c *collector) closeAsRelease21(from time.Time) {
+	c.must(os.MkdirAll("results", 0o700))
+	checked := from.Truncate(oneDay).Add(27 * time.Hour).Format(time.RFC3339)
+	c.writeFile("results/"+from.Format(time.DateOnly)+".json",
+		`{"v":1,"from":"`+from.Format(time.RFC3339)+`","state":"clean","verdict":"clean","checked":"`+checked+`"}`)
+}
+
+func TestAcceptGapOfClosedDay(t *testing.T) {
+	const id = "gap:2026-03-02T23:53-24:00"
+	c := newShutdown(t, march(3, 2))
+	c.deliver(march(3, 3))
+	c.closeAsRelease21(lateEvening)
+
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, checkReport+lastMinutes), "cause: ID "+id+": "+noReplica)
+	for _, other := range []string{"gap:2026-03-02T23:00-24:00", "heads:2026-03-02", "heads:2026-13-02", "heads:2999-01-01"} {
+		clitest.WantContains(t, c.audit(clitest.ExitFailed, "accept "+id+" "+other+byAnn), "nothing was accepted", other)
+	}
+	c.audit(clitest.ExitFailed, checkReport+lastMinutes)
+
+	clitest.WantContains(t, c.audit(clitest.ExitOK, "accept "+id+byAnn), noReplica)
+	c.audit(clitest.ExitOK, checkReport+lastMinutes)
+}
