@@ -24,8 +24,13 @@ func (r *Run) Prepare(days []*Day) (err error) {
 			if err != nil && listErr == nil { // one cause can affect years of days
 				listErr = fmt.Errorf("looking for new lines of %s: %w", d.Date(), err)
 			}
-			if save = newest.After(d.Checked) || d.lacksAny(stamps); save {
-				d.State, d.Tried = Open, time.Time{}
+			switch {
+			case d.stamps == nil: // the files' times say nothing, because 0.21.0 did not require keeping them
+				if save = err == nil; save {
+					d.stamps, d.adopted = stamps, true
+				}
+			case d.lacksAny(stamps), !d.adopted && newest.After(d.Checked):
+				d.State, d.Tried, save = Open, time.Time{}, true
 			}
 		}
 		if !save {
@@ -62,10 +67,10 @@ func (r *Run) stampFiles(d *Day) (stamps []string, newest time.Time, err error) 
 	return stamps, newest, err
 }
 
-// lacksAny reports whether d's last check is known to have lacked one of the files. A file that is
-// gone is no change, because old logs are deleted.
+// lacksAny reports whether one of the files is new or has changed. A file that is gone is no
+// change, because old logs are deleted.
 func (d *Day) lacksAny(stamps []string) bool {
-	return d.stamps != nil && slices.ContainsFunc(stamps, func(stamp string) bool {
+	return slices.ContainsFunc(stamps, func(stamp string) bool {
 		_, found := slices.BinarySearch(d.stamps, stamp)
 		return !found
 	})

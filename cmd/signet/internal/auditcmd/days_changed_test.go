@@ -134,3 +134,19 @@ func TestDaysTakePathsWithoutDates(t *testing.T) {
 	c.audit(clitest.ExitFound, job+"2026-03-06")
 	clitest.WantContains(t, c.audit(clitest.ExitFound, "days --max-days 0 --until 2026-03-06"), id, "4 clean, 0 accepted, 1 open")
 }
+
+// The files are newer than the results, as after a copy that did not keep their times.
+func TestUpgradeKeepsDaysClosed(t *testing.T) {
+	const job = "days --until 2026-03-03"
+	c := newCollector(t, 2)
+	c.deliver(march(3, 3))
+	c.closeAsRelease21(march(1, 10))
+	c.closeAsRelease21(march(2, 0))
+	for range 2 {
+		wantAbsent(t, c.audit(clitest.ExitOK, job), "reconciling")
+	}
+
+	_, lines := c.forge(march(1, 15))
+	c.writeFile("logs/recent/20260301/vault.standby", lines.text)
+	clitest.WantContains(t, c.audit(clitest.ExitFound, job), "reconciling 2026-03-01")
+}
