@@ -39,7 +39,7 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Cover
 	if c.defaults.Results != "" {
 		days, _ = ledger.Load(c.defaults.Results, c.defaults.Since, time.Now()) // without results, every day is reconciled
 	}
-	periods := notClosed(o.span, listed.Records.From, days)
+	periods := notClosed(o.span, listed.Records.From, slices.DeleteFunc(days, (*ledger.Day).FromOlderRelease))
 	if len(periods) == 0 {
 		return nil
 	}
@@ -65,13 +65,33 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Cover
 
 		doubts := slices.DeleteFunc(result.Findings, func(f reconcile.Finding) bool { return !mayHideTokens(f.Kind) })
 		if len(doubts) > 0 {
-			return withCauses(errors.New("tokens may be missing, because the records could not be shown to agree with Vault's audit log; for details, run `signet audit reconcile` for the same days"), doubts)
+			advice := "for details, run `signet audit reconcile` for the same days"
+			if flags := coveredPeriod(o.span, &result.Summary.Coverage); flags != "" {
+				advice += "; Vault's log ends before the records do, so wait for the rest, or use " + flags
+			}
+			return withCauses(errors.New("tokens may be missing, because the records could not be shown to agree with Vault's audit log; "+advice), doubts)
 		}
 		if arrivedLater(listed, &result.Summary.Coverage, c.span, started) {
 			return errors.New("tokens may be missing, because the reconciliation found records that the list lacks; if they have just arrived, run the command again, and otherwise name their files with --records")
 		}
 	}
 	return nil
+}
+
+// coveredPeriod returns the flags for the part of the period that Vault's log covers, if that log
+// ends within the period and before the records do. Otherwise it returns "".
+func coveredPeriod(period logscan.Span, c *logmerge.Coverage) string {
+	end := c.Log.To.Add(-time.Minute).UTC() // a record precedes its request, and clocks differ
+	behind := c.Log.To.Before(c.Records.To) && (period.To.IsZero() || c.Log.To.Before(period.To))
+	if !behind || !end.After(period.From) {
+		return ""
+	}
+
+	until := "--until " + end.Format(time.RFC3339)
+	if period.From.IsZero() {
+		return until
+	}
+	return "--since " + period.From.UTC().Format(time.RFC3339) + " " + until // --month allows neither
 }
 
 // arrivedLater reports whether the reconciliation of a period has read records that the listing

@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"regexp"
 	"testing"
 	"time"
 
@@ -65,4 +66,31 @@ func TestNotClosed(t *testing.T) {
 	} {
 		expect.Equal(t, name, notClosed(c.period, c.first, days), c.want)
 	}
+}
+
+func TestTokensDoesNotRelyOnOlderRelease(t *testing.T) {
+	c := newShutdown(t, march(3, 2))
+	c.deliver(march(3, 3))
+	c.closeAsRelease21(lateEvening)
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+lastMinutes), noReplica)
+
+	c.audit(clitest.ExitOK, "days --until 2026-03-03")
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+lastMinutes), noReplica)
+}
+
+func TestTokensNamesPeriodThatVaultLogCovers(t *testing.T) {
+	now := time.Now().UTC()
+	c := newUncheckedDayFrom(t, now.Add(-10*time.Minute))
+	c.issueBetween(c.now, now)
+	c.issueBetween(now, now.Add(time.Second))
+	c.delay("vault", now.Add(-90*time.Second), never, never)
+	c.deliver(now)
+
+	out := c.audit(clitest.ExitFailed, "tokens --since 9m")
+
+	flags := regexp.MustCompile(`--since \S+Z --until \S+Z`).FindString(out)
+	if flags == "" {
+		t.Fatalf("got no period in:\n%s", out)
+	}
+	c.audit(clitest.ExitOK, "tokens "+flags)
 }
