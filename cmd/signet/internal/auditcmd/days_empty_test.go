@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -373,4 +374,19 @@ func TestAcceptGapOfClosedDay(t *testing.T) {
 
 	clitest.WantContains(t, c.audit(clitest.ExitOK, "accept "+id+byAnn), noReplica)
 	c.audit(clitest.ExitOK, checkReport+lastMinutes)
+}
+
+func TestAcceptedGapsCloseOutageOfWholeDays(t *testing.T) {
+	for _, restartDay := range []int{4, 11} { // the second outage is longer than the records' history
+		t.Run(fmt.Sprint(restartDay), func(t *testing.T) {
+			c := newShutdown(t, march(restartDay, 24).Add(-2*time.Minute))
+			c.deliver(march(restartDay+1, 3))
+			job := "days --until " + march(restartDay+1, 0).Format(time.DateOnly)
+			c.audit(clitest.ExitFailed, job)
+
+			gaps := regexp.MustCompile(`gap:[\dT:-]+\d`).FindAllString(c.audit(clitest.ExitFailed, job), -1)
+			c.audit(clitest.ExitOK, "accept "+strings.Join(gaps, " ")+byAnn)
+			c.audit(clitest.ExitOK, job)
+		})
+	}
 }
