@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
-	"signet/admin/auditor/logscan"
 	"signet/admin/auditor/records"
 	"signet/admin/auditor/vaultlog"
 	"signet/audit"
@@ -58,39 +58,67 @@ type lackingKeys struct {
 	cfg  *Config
 	keys map[string]*Key
 
-	current  map[*replica][]string // from the last JWKS record of each running process
-	inPeriod map[*replica][]string
+	current map[*replica][]string // from the last JWKS record of each running process
+	// inPeriod holds, by replica and name, the first time on each day at which the replica had a key.
+	inPeriod map[*replica]map[string][]time.Time
 }
+
+// keysPrefix and a name form the ID of a key that the configuration lacks. Accept files hold it.
+const keysPrefix = "keys:"
 
 // add adds any record of rep. transitKeys are those that the record names.
 func (l *lackingKeys) add(rep *replica, r *records.Record, transitKeys []string) {
 	if r.Event == audit.EventStart || r.Event == audit.EventJWKS {
 		l.current[rep] = slices.DeleteFunc(transitKeys, func(name string) bool { return l.keys[name] != nil })
 	}
+	if !l.cfg.inPeriod(r.Time) {
+		return
+	}
+
 	for _, name := range l.current[rep] {
-		if l.cfg.inPeriod(r.Time) && !slices.Contains(l.inPeriod[rep], name) && len(l.inPeriod[rep]) < maxListed {
-			l.inPeriod[rep] = append(l.inPeriod[rep], name)
+		if l.inPeriod[rep] == nil {
+			l.inPeriod[rep] = map[string][]time.Time{}
+		}
+		if days := l.inPeriod[rep]; days[name] != nil || len(days) < maxListed {
+			days[name] = addDay(days[name], r.Time)
 		}
 	}
 }
 
-// finish reports the keys, unless another finding names them. A replica that signs with none of
-// the configured keys may belong to another deployment.
+// addDay adds at to times, which holds the earliest time of each day, in order.
+func addDay(times []time.Time, at time.Time) []time.Time {
+	i, found := slices.BinarySearchFunc(times, at, func(a, b time.Time) int { return a.Truncate(oneDay).Compare(b.Truncate(oneDay)) })
+	if !found {
+		return slices.Insert(times, i, at)
+	}
+	times[i] = earlier(times[i], at)
+	return times
+}
+
+// finish reports each key once a day, unless another finding names it. A replica that signs with
+// none of the configured keys may belong to another deployment.
 func (l *lackingKeys) finish(results *findings) {
-	names := map[string]bool{}
+	days := map[string][]time.Time{}
 	for rep, lacking := range l.inPeriod {
-		for _, name := range lacking {
-			if reported := rep.otherRingIntents > 0 && name == rep.otherRing; !reported && len(rep.origins) > 0 {
-				names[name] = true
+		for name, times := range lacking {
+			if reported := rep.otherRingIntents > 0 && name == rep.otherRing; reported || len(rep.origins) == 0 {
+				continue
+			}
+			for _, at := range times {
+				days[name] = addDay(days[name], at)
 			}
 		}
 	}
-	if len(names) > 0 {
-		results.add(&Finding{
-			Kind:  NotEvaluated,
-			Facts: logscan.Facts("unconfigured_keys", slices.Sorted(maps.Keys(names))),
-			Description: "replicas have keys that are not in signet.yaml, so their use was not checked: " + joinNames(slices.Sorted(maps.Keys(names))) +
-				"; copy the replicas' rings, jwts and refresh.mac_key to the auditor's signet.yaml, as they were in this period",
-		})
+
+	for _, name := range slices.Sorted(maps.Keys(days)) {
+		for _, at := range days[name] {
+			results.keep(&Finding{
+				Kind:      NotEvaluated,
+				Time:      at,
+				RequestID: keysPrefix + name,
+				Description: "replicas have a key that is not in signet.yaml, so its use was not checked: " + name +
+					"; copy the replicas' rings, jwts and refresh.mac_key to the auditor's signet.yaml, as they were in this period",
+			})
+		}
 	}
 }

@@ -1,11 +1,14 @@
 package reconcile_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"signet/admin/auditor/reconcile"
 	"signet/audit"
+	"signet/testutil/expect"
 )
 
 func TestKeyThatOnlyReplicasHave(t *testing.T) {
@@ -63,4 +66,24 @@ func TestKeyThatOnlyReplicasHave(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLackingKeyIsAcceptedByNameAndDay(t *testing.T) {
+	n := newNight()
+	n.write("r1", audit.Record{Event: audit.EventJWKS, TransitKeys: []string{ring, "github-app", "old"}})
+	n.tick()
+	first := n.now
+	n.advance(23 * time.Hour)
+	n.tick()
+
+	cfg := n.config()
+	cfg.Accepted = reconcile.Acceptances{reconcile.ScopeOf("keys:old", reconcile.NotEvaluated, first): {}}
+	var got []string
+	for _, f := range compare(t, cfg, t.TempDir()).findings {
+		if strings.HasPrefix(f.RequestID, "keys:") {
+			got = append(got, f.RequestID+" "+f.Time.Format(time.DateOnly))
+		}
+	}
+	slices.Sort(got)
+	expect.Equal(t, "findings", got, []string{"keys:github-app 2026-11-27", "keys:github-app 2026-11-28", "keys:old 2026-11-28"})
 }
