@@ -150,3 +150,45 @@ func TestUpgradeKeepsDaysClosed(t *testing.T) {
 	c.writeFile("logs/recent/20260301/vault.standby", lines.text)
 	clitest.WantContains(t, c.audit(clitest.ExitFound, job), "reconciling 2026-03-01")
 }
+
+// Both logs begin at 10:00 on March 1.
+func TestSinceAppliesAfterFirstNightFails(t *testing.T) {
+	for name, test := range map[string]struct {
+		firstNight int
+		before     func(*collector)
+		since      string
+		wantCode   int
+		want       string
+	}{
+		"installed yesterday": {firstNight: 2, since: "2026-03-01T10:01:00Z", want: "3 days since 2026-03-01 10:01:00"},
+		"installed today":     {firstNight: 1, since: "2026-03-01T10:01:00Z", want: "3 days since 2026-03-01 10:01:00"},
+		"days are waiting":    {firstNight: 1, since: "2026-03-03T00:00:00Z", want: "2 days since 2026-03-02 00:00:00"},
+		"misuse": {
+			firstNight: 2, before: func(c *collector) { c.forge(march(1, 15)) },
+			since: "2026-03-02T00:00:00Z", wantCode: clitest.ExitFound, want: "3 days since 2026-03-01 00:00:00",
+		},
+		"another doubt": {
+			firstNight: 2, before: func(c *collector) { _, lines := c.forge(march(1, 15)); lines.text = lines.text[:100] + "\n" },
+			since: "2026-03-02T00:00:00Z", wantCode: clitest.ExitFailed, want: "3 days since 2026-03-01 00:00:00",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCollector(t, 3)
+			c.configure("since: 2026-03-01T10:00:00Z", "# since")
+			if test.before != nil {
+				test.before(c)
+			}
+			c.deliver(march(test.firstNight, 13))
+			out := c.audit(max(test.wantCode, clitest.ExitFailed), "days --until "+march(test.firstNight, 12).Format(time.RFC3339))
+			if got, want := strings.Contains(out, "set auditor.since to 2026-03-01T10:00:00Z"), test.wantCode == clitest.ExitOK; got != want {
+				t.Errorf("advises auditor.since: got %t, want %t:\n%s", got, want, out)
+			}
+
+			c.configure("# since", "since: "+test.since)
+			c.deliver(march(4, 3))
+			for range 2 {
+				clitest.WantContains(t, c.audit(test.wantCode, "days --until 2026-03-04"), test.want)
+			}
+		})
+	}
+}
