@@ -14,8 +14,9 @@ import (
 
 // This file enforces one rule: at every time in the audit period, some replica must have been
 // running. Only a running replica's canaries show that Vault's log was arriving, so a time without
-// one looks the same as a loss of both logs. Records that are missing within an uptime break the
-// hash chain, and are left to breaks.go and gaps.go.
+// one looks the same as a loss of both logs. So does a time in which Vault's log has none of them.
+// Records that are missing within an uptime break the hash chain, and are left to breaks.go and
+// gaps.go.
 
 const (
 	oneDay = 24 * time.Hour
@@ -50,6 +51,14 @@ func (rep *replica) addUptime(r *records.Record) {
 		last.stopped = r.Event == audit.EventStop
 	}
 	last.Widen(r.Time)
+}
+
+// addFailure notes that Vault did not sign a batch at the given time, by Vault's clock.
+func (rs *replicas) addFailure(at time.Time) {
+	if n := len(rs.failures); n == 0 || at.Sub(rs.failures[n-1].To).Abs() > logscan.MaxSilence {
+		rs.failures = append(rs.failures, logscan.Span{})
+	}
+	rs.failures[len(rs.failures)-1].Widen(at)
 }
 
 // uptimes returns the uptimes of the replicas that sign, in order, and the span of all replicas'
@@ -93,38 +102,84 @@ func (r *run) evaluateDowntime() {
 		all = append(all, uptime{Span: logscan.Span{From: period.To, To: period.To}})
 	}
 
+	var gaps []logscan.Span
 	for _, next := range all {
 		allowed := slack
 		if last.stopped && next.started {
 			allowed = max(slack, maxRestart)
 		}
 		if !last.To.IsZero() && next.From.Sub(last.To) > allowed {
-			r.addDowntime(logscan.Span{From: last.To, To: next.From}, period)
+			gaps = append(gaps, logscan.Span{From: last.To, To: next.From})
 		}
 		if !next.To.Before(last.To) {
 			last = next
 		}
 	}
+
+	for _, gap := range gaps {
+		for _, part := range splitByDay(gap, period) {
+			r.addGap(part, period, "no replica is known to have run between "+humanize.Time(part.From)+" and "+humanize.TimeWithZone(part.To)+
+				", so both logs may have lost that time; restore the lost lines (docs/operations.md#signetreconcilefailed), or accept the gap if Signet was down")
+		}
+	}
+	r.evaluateSilences(gaps, period)
 }
 
-// addDowntime reports each day's part of gap that lies in the period. A part's ID has its times
-// regardless of the period, so that the nightly job and the monthly report agree on it.
-func (r *run) addDowntime(gap, period logscan.Span) {
+// evaluateSilences reports the times in the period at which Vault's log has no entries although a
+// replica ran. It excuses a restart, and what looks like a suspended host: less than maxQuiet without
+// an attempt to sign, on a day that has its files. evaluateUnsigned reports successful attempts.
+func (r *run) evaluateSilences(downtimes []logscan.Span, period logscan.Span) {
+	slack := r.cfg.slack()
+	for _, silence := range r.logStats.Silences {
+		length := silence.To.Sub(silence.From)
+		if length <= max(slack, maxRestart) {
+			continue
+		}
+		inner := logscan.Span{From: silence.From.Add(slack), To: silence.To.Add(-slack)}
+		suspended := length < maxQuiet && len(r.replicas.failures.Overlapping(inner)) == 0
+
+		for _, part := range splitByDay(silence, period) {
+			if suspended && !slices.ContainsFunc(r.cfg.EmptyDays, part.From.Truncate(oneDay).Equal) {
+				continue
+			}
+
+			within := overlap(part, period)
+			unreported := within.To.Sub(within.From)
+			for _, downtime := range downtimes {
+				both := overlap(within, downtime)
+				unreported -= max(0, both.To.Sub(both.From))
+			}
+			if unreported > slack {
+				r.addGap(part, period, "Vault's audit log has no entries between "+humanize.Time(part.From)+" and "+humanize.TimeWithZone(part.To)+
+					", although a replica ran; restore the lost lines (docs/operations.md#signetreconcilefailed), or accept the gap if Vault was down")
+			}
+		}
+	}
+}
+
+// splitByDay returns each day's part of gap that overlaps the period. A part has its times regardless
+// of the period, so that the nightly job and the monthly report agree on its ID.
+func splitByDay(gap, period logscan.Span) (parts []logscan.Span) {
 	within := overlap(gap, period)
 	for from := within.From; from.Before(within.To); from = from.Truncate(oneDay).Add(oneDay) {
-		day := from.UTC().Truncate(oneDay)
-		part := overlap(gap, logscan.Span{From: day, To: day.Add(oneDay)})
-		timeOfDay := func(at time.Time) string {
-			return fmt.Sprintf("%02d:%02d", at.Sub(day)/time.Hour, at.Sub(day)%time.Hour/time.Minute)
-		}
-		r.findings.keep(&Finding{
-			Kind:      NotEvaluated,
-			Time:      from,
-			RequestID: gapPrefix + day.Format(time.DateOnly) + "T" + timeOfDay(part.From) + "-" + timeOfDay(part.To),
-			Description: "no replica is known to have run between " + humanize.Time(part.From) + " and " + humanize.TimeWithZone(part.To) +
-				", so both logs may have lost that time; restore the lost lines (docs/operations.md#signetreconcilefailed), or accept the gap if Signet was down",
-		})
+		day := from.Truncate(oneDay)
+		parts = append(parts, overlap(gap, logscan.Span{From: day, To: day.Add(oneDay)}))
 	}
+	return parts
+}
+
+// addGap reports a part that splitByDay returned.
+func (r *run) addGap(part, period logscan.Span, description string) {
+	day := part.From.UTC().Truncate(oneDay)
+	timeOfDay := func(at time.Time) string {
+		return fmt.Sprintf("%02d:%02d", at.Sub(day)/time.Hour, at.Sub(day)%time.Hour/time.Minute)
+	}
+	r.findings.keep(&Finding{
+		Kind:        NotEvaluated,
+		Time:        later(part.From, period.From),
+		RequestID:   gapPrefix + day.Format(time.DateOnly) + "T" + timeOfDay(part.From) + "-" + timeOfDay(part.To),
+		Description: description,
+	})
 }
 
 func overlap(a, b logscan.Span) logscan.Span {

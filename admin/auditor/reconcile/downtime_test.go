@@ -13,6 +13,14 @@ import (
 
 func (n *night) stop(replica string) { n.write(replica, audit.Record{Event: audit.EventStop}) }
 
+// failFor records canaries to which Vault does not respond.
+func (n *night) failFor(replica string, d time.Duration) {
+	for range d / (30 * time.Second) {
+		n.advance(30 * time.Second)
+		n.recordOutcome(n.recordIntents(replica, n.newCanary(ring)), audit.OutcomeUnknown)
+	}
+}
+
 // runPod starts a replica and lets it sign.
 func (n *night) runPod(replica string, d time.Duration) {
 	n.start(replica)
@@ -87,6 +95,31 @@ func TestTimeWithoutReplica(t *testing.T) {
 			want: []string{"gap:2026-11-27T12:02-24:00", "gap:2026-11-28T00:00-12:02"},
 			play: func(n *night) {
 				n.advance(24 * time.Hour)
+				n.signFor("r1", time.Minute)
+			},
+		},
+		"Vault restarts": {play: func(n *night) {
+			n.failFor("r1", 9*time.Minute)
+			n.signFor("r1", time.Minute)
+		}},
+		"Vault neither responds nor logs": {want: []string{"gap:2026-11-27T12:02-12:22"}, play: func(n *night) {
+			n.failFor("r1", 20*time.Minute)
+			n.signFor("r1", time.Minute)
+		}},
+		"Vault logs while a replica cannot reach it": {play: func(n *night) {
+			for range 4 {
+				n.failFor("r1", 5*time.Minute)
+				n.readKey()
+			}
+			n.signFor("r1", time.Minute)
+		}},
+		"a replica only writes other records for a day": {
+			want: []string{"gap:2026-11-27T12:02-24:00", "gap:2026-11-28T00:00-12:02"},
+			play: func(n *night) {
+				for range 2 {
+					n.advance(12 * time.Hour)
+					n.write("r1", audit.Record{Event: audit.EventJWKS})
+				}
 				n.signFor("r1", time.Minute)
 			},
 		},

@@ -128,6 +128,21 @@ func TestDayWhoseLinesArrivedLater(t *testing.T) {
 	}
 }
 
+// The day's missing files suggest a loss rather than a suspended host.
+func TestSilenceOnDayWithoutFiles(t *testing.T) {
+	c := newOutage(t)
+	c.issueBetween(minutes(-2), minutes(1))
+	c.issueBetween(minutes(15), minutes(17))
+	c.delay("vault", march(2, 0), never, march(4, 9))
+	c.deliver(march(5, 3))
+	for _, line := range []string{"days --until 2026-03-03", "reconcile" + lastMinutes, checkReport + lastMinutes} {
+		clitest.WantContains(t, c.audit(clitest.ExitFailed, line), "audit log has no entries between")
+	}
+	c.audit(clitest.ExitOK, "accept gap:2026-03-02T23:50-24:00"+byAnn)
+	c.audit(clitest.ExitOK, "days --until 2026-03-03")
+	c.audit(clitest.ExitOK, checkReport+lastMinutes)
+}
+
 // The other log has files for the day, so only one of them shows that an outage has begun.
 func TestOneLogArrivesDaysLater(t *testing.T) {
 	for _, log := range []string{"vault", "signet"} {
