@@ -82,7 +82,7 @@ func (h *history) bind(ids idSet) bool {
 		_, accepted := h.Acceptances[id]
 		switch {
 		case len(kinds[id]) > 0:
-		case doubted[id] && (h.State == Open || !accepted):
+		case doubted[id]:
 			kinds.add(id, reconcile.NotEvaluated)
 		case accepted: // 0.21.0 forgot an accepted finding's kind
 			kinds.add(id, anyKind)

@@ -49,5 +49,17 @@ func TestIDAloneAcceptsOnlyWhatWasShown(t *testing.T) {
 			downgrade(s)
 			twice(s, a)
 		}},
+		"a doubt in a day that 0.21.0 closed": {"accepted clean", func(s *site) {
+			s.run(doubt, noon)
+			s.accept("a")
+			s.run(doubt, noon)
+			s.acceptFirstDay()
+			s.run(doubt, noon)
+			downgrade(s)
+			s.night(a)
+			if _, ok := s.bound.Find("a", a.Kind, a.Time); ok {
+				s.t.Fatal("the accepted doubt covers a forgery")
+			}
+		}},
 	}.check(t)
 }
