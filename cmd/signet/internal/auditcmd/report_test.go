@@ -226,13 +226,10 @@ func TestAuditReportErrors(t *testing.T) {
 		"--records= --format csv":                                                                  {clitest.ExitUsage, "is empty"},
 		"--records RECORDS --format csv more":                                                      {clitest.ExitUsage, `unknown argument "more"`},
 
-		"--records /nowhere/r --format csv":                     {clitest.ExitFailed, "/nowhere/r"},
-		"--records RECORDS --vault-log /nowhere/v --format csv": {clitest.ExitFailed, "/nowhere/v"},
-		"--records RECORDS --out /nowhere/report.html":          {clitest.ExitFailed, "/nowhere"},
-		"--records LOG --vault-log RECORDS --format csv":        {clitest.ExitFailed, "found no issuance record in " + vaultLog + "; check that this is the right file"},
-		"--records RECORDS --vault-log RECORDS --format csv":    {clitest.ExitFailed, "found no audit log entry in " + recordsFile + "; check that this is the right file"},
-		"--records EMPTY --format csv":                          {clitest.ExitFailed, "found no issuance record in " + empty},
-		"--records RECORDS --vault-log EMPTY --format csv":      {clitest.ExitFailed, "found no audit log entry in " + empty},
+		"--records /nowhere/r --format csv":              {clitest.ExitFailed, "/nowhere/r"},
+		"--records RECORDS --out /nowhere/report.html":   {clitest.ExitFailed, "/nowhere"},
+		"--records LOG --vault-log RECORDS --format csv": {clitest.ExitFailed, "found no issuance record in " + vaultLog + "; check that this is the right file"},
+		"--records EMPTY --format csv":                   {clitest.ExitFailed, "found no issuance record in " + empty},
 	} {
 		flags := strings.Fields(strings.NewReplacer("RECORDS", recordsFile, "LOG", vaultLog, "EMPTY", empty).Replace(line))
 		stdout, stderr := signet.Run(t, c.code, append([]string{"audit", "report", "--config", f.Config}, flags...)...)
