@@ -21,6 +21,11 @@ var (
 	// scopeCell matches the cell KIND@DATE. It follows the reason, so that 0.21.0 reads it as part of
 	// the reason, and still accepts the ID after a rollback.
 	scopeCell = regexp.MustCompile(`(?:^|[,;\t] *)([a-z_]+)@(\d{4}-\d\d-\d\d)$`)
+	// scopeAttempt matches what may be a mistyped KIND@DATE, but not an email address. It captures the
+	// kind.
+	scopeAttempt = regexp.MustCompile(`(?i)(\w+) *@ *(?:$|[,;\t]|date(?:$|[,;\t ])|yyyy|\d+(?:[-/.]\d+){2}(?:$|[^\d.])|\d[-/\d]*$)`)
+	// datedCell matches a last cell with "@" and a date in any format, however its kind is spelled.
+	datedCell = regexp.MustCompile(`(?:^|[,;\t] *)[\w-]*@\d+(?:[-/.]\d+){2}$`)
 	// idForm matches a request ID or a synthetic ID. It decides only about notes.
 	idForm = regexp.MustCompile(`^([[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|log_raw|(day|jti|token|salt|anchors|heads|gap|import|restore|backup|key_config):.+)$`)
 )
@@ -57,7 +62,11 @@ func Parse(text string) List {
 			if match := scopeCell.FindStringSubmatch(reason); match != nil {
 				scope.Kind, scope.Date, reason = reconcile.Kind(match[1]), match[2], strings.TrimSuffix(reason, match[0])
 			}
-			l.Accepted[scope], l.lines[scope] = reconcile.Acceptance{By: approver, Reason: reason}, line
+			if hasMistypedScope(scope, reason) {
+				l.Problems = append(l.Problems, LineProblem{line, `ignored, because its kind and day are not valid; end the line with a cell such as ", undeclared_signature@2026-11-15"`})
+			} else {
+				l.Accepted[scope], l.lines[scope] = reconcile.Acceptance{By: approver, Reason: reason}, line
+			}
 		} else if match := acceptedBy.FindStringSubmatch(reason); match != nil {
 			approver = match[1]
 		}
@@ -76,6 +85,18 @@ func Parse(text string) List {
 		line, text = line+strings.Count(row, "\n"), rest
 	}
 	return l
+}
+
+// hasMistypedScope reports whether a row was probably meant to have a KIND@DATE, without which it
+// would accept more than its author intended.
+func hasMistypedScope(scope reconcile.Scope, reason string) bool {
+	if scope.Kind != "" || reconcile.IsPermanent(scope.ID) || strings.HasPrefix(scope.ID, "day:") {
+		return false
+	}
+	namesKind := func(match []string) bool {
+		return match[1] == "KIND" || slices.Contains(reconcile.Kinds, reconcile.Kind(strings.ToLower(match[1])))
+	}
+	return datedCell.MatchString(reason) || slices.ContainsFunc(scopeAttempt.FindAllStringSubmatch(reason, -1), namesKind)
 }
 
 // checkIDs describes a row in which an ID has no effect. It returns "" for any other row.
