@@ -55,7 +55,7 @@ func (rep *replica) addUptime(r *records.Record) {
 
 // addFailure notes that Vault did not sign a batch at the given time, by Vault's clock.
 func (rs *replicas) addFailure(at time.Time) {
-	if n := len(rs.failures); n == 0 || at.Sub(rs.failures[n-1].To).Abs() > logscan.MaxSilence {
+	if n := len(rs.failures); n == 0 || at.Sub(rs.failures[n-1].To).Abs() > maxRestart {
 		rs.failures = append(rs.failures, logscan.Span{})
 	}
 	rs.failures[len(rs.failures)-1].Widen(at)
@@ -127,7 +127,7 @@ func (r *run) evaluateDowntime() {
 
 // evaluateSilences reports the times in the period at which Vault's log has no entries although a
 // replica ran. It excuses a restart, and what looks like a suspended host: less than maxQuiet without
-// an attempt to sign, on a day that has its files. evaluateUnsigned reports successful attempts.
+// repeated failures to sign, on a day that has its files. evaluateUnsigned reports issued tokens.
 func (r *run) evaluateSilences(downtimes []logscan.Span, period logscan.Span) {
 	slack := r.cfg.slack()
 	for _, silence := range r.logStats.Silences {
@@ -135,8 +135,11 @@ func (r *run) evaluateSilences(downtimes []logscan.Span, period logscan.Span) {
 		if length <= max(slack, maxRestart) {
 			continue
 		}
-		inner := logscan.Span{From: silence.From.Add(slack), To: silence.To.Add(-slack)}
-		suspended := length < maxQuiet && len(r.replicas.failures.Overlapping(inner)) == 0
+		failing := slices.ContainsFunc(r.replicas.failures, func(failures logscan.Span) bool {
+			both := overlap(failures, silence)
+			return both.To.Sub(both.From) > slack
+		})
+		suspended := length < maxQuiet && !failing
 
 		for _, part := range splitByDay(silence, period) {
 			if suspended && !slices.ContainsFunc(r.cfg.EmptyDays, part.From.Truncate(oneDay).Equal) {

@@ -63,13 +63,13 @@ func TestFlagsReplaceAuditorSettings(t *testing.T) {
 	c.audit(clitest.ExitOK, "reconcile --vault-log logs/*/*/vault.* --records logs/*/*/signet.*"+march2To4)
 }
 
-// The logs show that no line is missing, but a list of tokens relies on the files of its own days.
+// The replica signs only every twelve hours, so the logs do not show that no line is missing.
 func TestDayWithoutFiles(t *testing.T) {
 	c := newCollector(t, 4)
 	c.byArrival = true
 	c.delay("", march(3, 0), march(4, 0), march(4, 0)) // no chain is broken
 	c.deliver(march(5, 3))
-	c.audit(clitest.ExitOK, "reconcile"+march2To4)
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "reconcile"+march2To4), "gap:2026-03-03T00:00-12:00")
 	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+march2To4), "files are missing for 2026-03-03;")
 }
 
