@@ -32,20 +32,18 @@ func (v *vaultChanges) evaluateTarget(e *vaultlog.Entry, path string) {
 // no finding, because they may just have been idle. `signet audit check` shows that the root's
 // entries arrive.
 func (s *Summary) noteAncestors(all []vaultlog.Ancestor, notes *notes) {
-	var names []string
 	for _, a := range all {
 		switch {
 		case !a.Entries.To.Before(s.From) && !a.Entries.From.After(s.To):
 		case a.Path == "":
-			names = append(names, "the root namespace")
+			s.SilentAncestors = append(s.SilentAncestors, "the root namespace")
 		default:
-			names = append(names, fmt.Sprintf("the namespace %q", a.Path))
+			s.SilentAncestors = append(s.SilentAncestors, fmt.Sprintf("the namespace %q", a.Path))
 		}
 	}
 
-	if len(names) > 0 {
-		s.AncestorsNote = "Vault's audit log has no entry from " + strings.Join(names, " or ") +
-			" in this period; if entries were left out, an administrator there could have moved the keys and signed unnoticed (see docs/namespaces.md)"
-		notes.add(s.AncestorsNote)
+	if len(s.SilentAncestors) > 0 {
+		notes.add("Vault's audit log has no entry from " + strings.Join(s.SilentAncestors, " or ") +
+			" in this period; if entries were left out, an administrator there could have moved the keys and signed unnoticed (see docs/namespaces.md)")
 	}
 }

@@ -62,8 +62,8 @@ type Comparison struct {
 	// apart; see [reconcile.TimelineByActor].
 	TimelineByActor []reconcile.Row `json:"-"`
 	AcceptedByActor []reconcile.Row `json:"-"`
-	// AncestorsNote is [reconcile.Summary.AncestorsNote].
-	AncestorsNote string `json:"-"`
+	// SilentAncestors is [reconcile.Summary.SilentAncestors].
+	SilentAncestors []string `json:"-"`
 	// Reason explains why the comparison was skipped or is incomplete.
 	Reason string `json:"why,omitempty"`
 }
@@ -93,19 +93,19 @@ const maxFindings = 500
 func NewComparison(result *reconcile.Result, since time.Time) Comparison {
 	s := &result.Summary
 	c := Comparison{
-		Verdict:       string(s.Verdict),
-		Signatures:    s.Signatures,
-		IntentRecords: s.Declarations,
-		Seen:          s.Seen,
-		Unrecorded:    s.Undeclared,
-		Findings:      s.Findings,
-		Timeline:      reconcile.Timeline(result.Findings),
-		Listed:        result.Findings[:min(len(result.Findings), maxFindings)],
-		Accepted:      reconcile.Timeline(result.Accepted),
-		Notes:         s.Notes,
-		AncestorsNote: s.AncestorsNote,
-		From:          s.From,
-		To:            s.To,
+		Verdict:         string(s.Verdict),
+		Signatures:      s.Signatures,
+		IntentRecords:   s.Declarations,
+		Seen:            s.Seen,
+		Unrecorded:      s.Undeclared,
+		Findings:        s.Findings,
+		Timeline:        reconcile.Timeline(result.Findings),
+		Listed:          result.Findings[:min(len(result.Findings), maxFindings)],
+		Accepted:        reconcile.Timeline(result.Accepted),
+		Notes:           s.Notes,
+		SilentAncestors: s.SilentAncestors,
+		From:            s.From,
+		To:              s.To,
 
 		NumAccepted:     s.Accepted,
 		NotCovered:      s.NotCovered,

@@ -92,15 +92,15 @@ func checkSmallPrint(ctx context.Context, t *testing.T) {
 // wordyReport has more to say about the signatures than fits, in sentences that fill the room.
 func wordyReport() *report.Report {
 	r := cleanReport()
-	r.Comparison.AncestorsNote = strings.Repeat("Some check was skipped; ", 20) + "The last caveat"
+	r.Comparison.SilentAncestors = []string{`the namespace "europe; west/"`}
 	return r
 }
 
 func TestSmallPrintContinuesInSection(t *testing.T) {
 	r := wordyReport()
-	answers(t, r)[signatures].want(t, "good", "skipped. The section says more.")
+	answers(t, r)[signatures].want(t, "good", `"europe; west/" in this period. The section says more.`)
 	_, section, _ := strings.Cut(html.UnescapeString(string(render(t, r))), `<h2 id="findings">`)
-	if section, _, _ = strings.Cut(section, "</section>"); !strings.Contains(section, strings.ReplaceAll(r.Comparison.AncestorsNote, ";", ".")) {
+	if section, _, _ = strings.Cut(section, "</section>"); !strings.Contains(section, "in this period. If entries were left out") {
 		t.Errorf("got the section %s, want all caveats", section)
 	}
 }
