@@ -45,8 +45,8 @@ func (c *Config) printPublicKeys(ctx context.Context, r *report) error {
 				continue
 			}
 			der, _ := x509.MarshalPKIXPublicKey(v.Public) // cannot fail for a parsed key
-			r.prose("\nThis is the public key of %s, version %d. Give it to the service that verifies JWTs signed with this key:\n\n%s", paths.Key(k.Name), v.Version,
-				pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
+			r.prose("\nThis is the public key of %s, version %d. Give it to the service that verifies JWTs signed with this key:\n", paths.Key(k.Name), v.Version)
+			r.line("%s", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 			kids, used := k.KIDs[v.Version]
 			if !used {
 				kids = []string{""} // no profile uses this version, so it has no kid

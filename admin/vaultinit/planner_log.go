@@ -83,7 +83,7 @@ func (p *planner) logSteps(ctx context.Context) ([]step, error) {
 			p.cfg.LogSecrets() + " and " + revocationlog.MetadataPath(p.cfg.LogSecrets())
 	case errors.Is(err, revocationlog.ErrUnreadable):
 		out.differs, out.apply, out.note = true, log.Replace, "unreadable; keeps what can be read"
-		p.warnings = append(p.warnings, "warning: "+err.Error()+". Redis now has the only copy of the revocations that were lost, so back it up.")
+		p.warnings = append(p.warnings, err.Error()+". Redis now has the only copy of the revocations that were lost, so back it up.")
 	default:
 		return nil, err
 	}

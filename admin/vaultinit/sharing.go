@@ -50,7 +50,7 @@ func (p *planner) checkSharing(ctx context.Context) error {
 	} else if foundOwn {
 		evidence = "Only this host's own SecretIDs name an issuer URL, so the URL was not compared."
 	}
-	p.warnings = append(p.warnings, fmt.Sprintf("warning: a deployment named %s already exists in Vault. %s\n"+
+	p.warnings = append(p.warnings, fmt.Sprintf("a deployment named %s already exists in Vault. %s\n"+
 		"This configuration shares its keys, refresh tokens and sessions. This is expected if you are adding a replica\n"+
 		"or retrying a failed `signet init`. To set up a separate service, remove any files that this command wrote\n"+
 		"and rerun it with --name NAME.\n", p.cfg.Name, evidence))

@@ -39,7 +39,7 @@ func (o *traceOptions) trace(cmd *cobra.Command, c trace.Config, subject *trace.
 		reason = "the days around the token's iat do not explain it"
 	}
 
-	cmd.PrintErrf("note: searching the whole archive, because %s; to search less, pass --vault-log and --records\n", reason)
+	cli.LabelNote.PrintErrf(cmd, "searching the whole archive, because %s; to search less, pass --vault-log and --records", reason)
 	return o.traceAround(cmd, c, subject, logscan.Span{})
 }
 

@@ -47,7 +47,7 @@ func (o *traceOptions) readSubjects(cmd *cobra.Command) ([]*trace.Subject, error
 	}
 
 	if subjects[0].IsToken && literal {
-		cmd.PrintErrln("warning: other users on this host can see command-line arguments; pass - and write the token to stdin instead")
+		cli.Warnf(cmd, "other users on this host can see command-line arguments; pass - and write the token to stdin instead")
 	}
 	return subjects, nil
 }

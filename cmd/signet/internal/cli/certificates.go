@@ -12,7 +12,7 @@ func WarnAboutCertificates(cmd *cobra.Command, paths ...string) {
 	for _, path := range paths {
 		if bundle, err := tlsutil.ReadBundle(path); err == nil {
 			for _, warning := range bundle.Warnings {
-				cmd.PrintErrf("warning: %s\n", warning)
+				Warnf(cmd, "%s", warning)
 			}
 		}
 	}

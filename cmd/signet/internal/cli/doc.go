@@ -16,6 +16,7 @@
 //
 //	data, such as a token     cmd.Printf, which changes nothing
 //	sentences                 Printf (prose.go)
+//	warnings and notes        Warnf, Label (prose.go)
 //	advice for a person       Notef (prose.go): only on a terminal, never beside JSON or CSV
 //	rows and lists            Table (table.go; terminaltable.go and columns.go fit a terminal)
 //	a table or JSON           Format.Show (output.go)

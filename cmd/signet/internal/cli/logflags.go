@@ -27,7 +27,7 @@ func ExpandGlobs(cmd *cobra.Command, flag string, values []string) ([]string, er
 
 		// This cannot be an error, because /var/log/* also matches other programs' directories.
 		if err := archive.Pattern(value).CheckUndated(); err != nil {
-			cmd.PrintErrf("warning: --%s: %v\n", flag, err)
+			Warnf(cmd, "--%s: %v", flag, err)
 		}
 		matches, err := filepath.Glob(value)
 		if err != nil || len(matches) == 0 {

@@ -47,14 +47,21 @@ func (h noteHandler) Handle(ctx context.Context, r slog.Record) error {
 	if err := h.Handler.Handle(ctx, r); err != nil {
 		return err
 	}
-	line := "note: " + r.Message
+	label, line := LabelNote, r.Message
 	if r.Level >= slog.LevelWarn {
-		line = "warning: " + r.Message
+		label = LabelWarning
 	}
 	if fields := strings.TrimSpace(h.output.fields.String()); fields != "" {
 		line += " (" + fields + ")"
 	}
-	_, err := fmt.Fprintln(h.output.out, Sanitize(logsafe.Text(line)))
+
+	t := terminalOf(h.output.out)
+	for a := range r.Attrs {
+		if a.Key == "public_key" { // data, whose PEM header has spaces
+			t = terminal{}
+		}
+	}
+	_, err := fmt.Fprintln(h.output.out, t.message(label, Sanitize(logsafe.Text(line))))
 	return err
 }
 

@@ -22,3 +22,20 @@ warning: red ?[31m\u202e (value=sgc_... line="a\nb")
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestLoggerWrapsAllButPublicKeys(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	logger := NewLogger(messageOutput{Writer: &out, terminal: terminal{width: 20}}, slog.LevelInfo)
+
+	logger.Warn("update failed", "version", 2)
+	logger.Info("removing version", "public_key", "-----BEGIN PUBLIC KEY-----")
+
+	const want = `warning: update
+  failed (version=2)
+note: removing version (public_key="-----BEGIN PUBLIC KEY-----")
+`
+	if got := out.String(); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}

@@ -35,8 +35,8 @@ func WarnIfRedisUnused(cmd *cobra.Command, sites ...Site) (warned bool) {
 	wg.Wait()
 	for i, s := range sites {
 		if unused[i] {
-			cmd.PrintErrf("warning: a revocation in the Redis at %s may have no effect, because no replica of this deployment has reported there in 12 hours: "+
-				"compare name, rings and redis in %s with the replicas' configuration\n", strings.Join(s.Config.Redis.Addresses, ", "), s.Config.Path())
+			Warnf(cmd, "a revocation in the Redis at %s may have no effect, because no replica of this deployment has reported there in 12 hours: "+
+				"compare name, rings and redis in %s with the replicas' configuration", strings.Join(s.Config.Redis.Addresses, ", "), s.Config.Path())
 		}
 	}
 	return slices.Contains(unused, true)

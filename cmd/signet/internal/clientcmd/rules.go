@@ -75,8 +75,8 @@ func (o *rulesOptions) load(cmd *cobra.Command) (m clientmatch.Matcher, r report
 // succeeds gets nothing on stderr.
 func (o *rulesOptions) printNotes(cmd *cobra.Command, warnings []string) {
 	if o.format != cli.FormatJSON {
-		printLines(cmd, "warning: ", warnings)
-		cli.Printf(cmd, "note: using %s; signatures, expiry and logouts are not checked\n", o.clients)
+		printLines(cmd, cli.LabelWarning, "", warnings)
+		cli.LabelNote.Printf(cmd, "using %s; signatures, expiry and logouts are not checked", o.clients)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"signet/clients"
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/duration"
+	"signet/internal/finding"
 	"signet/internal/wait"
 	"signet/redisstate"
 	"signet/server/connect"
@@ -23,7 +24,7 @@ const promptLookupTimeout = redisstate.UseDelay + connect.CommandTimeout
 type credentialUses struct {
 	credentials []listedCredential
 	tracked     bool // whether Redis has usage data
-	caveat      string
+	caveat      finding.Note
 }
 
 func (t *target) readUses(ctx context.Context, credentials []clients.Credential) *credentialUses {
@@ -51,5 +52,5 @@ func (u *credentialUses) print(cmd *cobra.Command, noun func(n int) string) {
 			cmd.PrintErrf("The %s %s has no recorded use.\n", noun(n), c.Name)
 		}
 	}
-	cmd.PrintErrln(u.caveat)
+	cli.PrintNotes(cmd, u.caveat)
 }

@@ -64,16 +64,16 @@ func rejectedView(err error, configSHA256, clientsPath string) (loadedView, erro
 
 // reportProblems prints the view's warnings and errors, and fails if there are errors.
 func (v loadedView) reportProblems(cmd *cobra.Command) error {
-	printLines(cmd, "warning: ", v.Warnings)
-	printLines(cmd, "rejected: ", v.Errors)
+	printLines(cmd, cli.LabelWarning, "", v.Warnings)
+	printLines(cmd, cli.LabelRejected, "", v.Errors)
 	if len(v.Errors) > 0 {
 		return fmt.Errorf("%w: running replicas keep a rejected entry while its text is unchanged, so they may allow more than is shown; fix the errors above", cli.ErrFound)
 	}
 	return nil
 }
 
-func printLines(cmd *cobra.Command, prefix string, lines []string) {
+func printLines(cmd *cobra.Command, label cli.Label, prefix string, lines []string) {
 	for _, line := range lines {
-		cmd.PrintErrln(prefix + cli.Sanitize(line))
+		label.PrintErrf(cmd, "%s%s", prefix, cli.Sanitize(line))
 	}
 }

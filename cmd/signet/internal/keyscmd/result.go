@@ -55,7 +55,7 @@ func (k *keysSession) printRemoved(ring string, removed []vaultkeys.KeyVersion) 
 		text := title + cmp.Or(jwk, "no public key is available ("+reason+")")
 		if !slices.Contains(k.printedKeys, text) { // see OnRemove
 			k.printedKeys = append(k.printedKeys, text)
-			cli.Printf(k.cmd, "\n%s\n", text)
+			cli.Printf(k.cmd, "\n%s\n", text) // a JWK has no spaces to wrap at
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 // printRevocation prints the kids to revoke and, for each ring, the affected versions and the
 // writes to Vault. A folded plan has no writes, and names each kid once.
 func (k *keysSession) printRevocation(p *keyadmin.RevocationPlan) {
-	k.printNotes(p.Notes)
+	cli.PrintNotes(k.cmd, p.Notes...)
 	cli.Printf(k.cmd, "%s", k.login.Scope())
 
 	k.printKIDs(p, p.KIDs, "Add to the revocation list (replicas will no longer publish, use or accept these keys, regardless of their state in Vault):")
@@ -92,7 +92,7 @@ func (k *keysSession) printNextVersion(r *keyadmin.RingRevocation) {
 	}
 	k.printEffect(r.Ring, fmt.Sprintf("version %d will %s", r.Next, action))
 	if r.Early { // on stdout, because it is part of the plan
-		cli.Printf(k.cmd, "warning: version %d signs before its publish_delay has passed; verifiers will reject its tokens until they refresh the JWKS\n", r.Next)
+		cli.LabelWarning.Printf(k.cmd, "version %d signs before its publish_delay has passed; verifiers will reject its tokens until they refresh the JWKS", r.Next)
 	}
 }
 

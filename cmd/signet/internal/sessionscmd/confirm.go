@@ -63,7 +63,7 @@ func (c *replicaCheck) finish(ctx context.Context, o *revokeOptions) error {
 
 	// This is no failure, because a revocation must also work while the replicas are stopped.
 	if gap := comparison.Gap(); gap != "" {
-		c.cmd.PrintErrf("warning: an old credential may still work, because %s; if you have withdrawn one, test it at each replica, and run this command again once all reject it\n", gap)
+		cli.Warnf(c.cmd, "an old credential may still work, because %s; if you have withdrawn one, test it at each replica, and run this command again once all reject it", gap)
 		return nil
 	}
 	agreement, partial := comparison.Agreement()

@@ -83,7 +83,7 @@ func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (
 			return "", cli.MarkViolations(err)
 		}
 		if cmd.Flags().Changed("client") || cmd.Flags().Changed("audience") {
-			cmd.PrintErrf("warning: %s already exists, so --client and --audience are ignored. To add a client, run `signet client add ID --config %s --audience URL`\n", file, shellword.Quote(cfg.Path()))
+			cli.Warnf(cmd, "%s already exists, so --client and --audience are ignored. To add a client, run `signet client add ID --config %s --audience URL`", file, shellword.Quote(cfg.Path()))
 		}
 		cli.PrintStatus(cmd, "present", "clients", file)
 		return "", nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"signet/cmd/signet/internal/cli"
 	"signet/internal/regularfile"
 )
 
@@ -35,11 +36,11 @@ func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 		if err != nil {
 			delay = retryAfter(failures)
 			failures++
-			cmd.PrintErrf("signet: %v; %s is unchanged, retrying in %v\n", err, out, delay.Round(time.Millisecond))
+			cli.LabelFailure.PrintErrf(cmd, "%v; %s is unchanged, retrying in %v", err, out, delay.Round(time.Millisecond))
 		} else {
 			delay = renewAfter(ttl)
 			if !written || failures > 0 {
-				cmd.PrintErrf("signet: wrote a fresh token to %s\n", out)
+				cli.PrintErrf(cmd, "signet: wrote a fresh token to %s\n", out)
 			}
 			written = true
 			failures = 0
