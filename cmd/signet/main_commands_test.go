@@ -12,10 +12,10 @@ import (
 func TestTypoSuggestions(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
-		"kyes":                      `unknown command "kyes" (did you mean keys?); see signet --help`,
+		"kyes":                      `unknown command "kyes" (did you mean keys?); see ` + "`signet --help`",
 		"kyes list --config s.yaml": `unknown command "kyes" (did you mean keys?)`,
 		"server":                    "(did you mean serve?)",
-		"keys rotat --yes":          "(did you mean rotate?); see signet keys --help",
+		"keys rotat --yes":          "(did you mean rotate?); see `signet keys --help`",
 		"audit recon":               "(did you mean reconcile?)",
 		"status":                    "(did you mean health?)",
 		"keys status":               "(did you mean list?)",
@@ -33,7 +33,7 @@ func TestTypoSuggestions(t *testing.T) {
 		"token chek":                "(did you mean check?)",
 		"validate --config s.yaml":  "(did you mean `signet serve --check`?)",
 		"doctor":                    "(did you mean `signet check`?)",
-		"frobnicate":                `unknown command "frobnicate"; see signet --help`,
+		"frobnicate":                `unknown command "frobnicate"; see ` + "`signet --help`",
 	} {
 		_, stderr := signet.Run(t, clitest.ExitUsage, strings.Fields(line)...)
 		clitest.WantContains(t, stderr, want)

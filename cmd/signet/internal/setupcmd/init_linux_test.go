@@ -34,7 +34,7 @@ func TestInitPrompts(t *testing.T) {
 // A setting is still missing if the input ends.
 func TestInitPromptsOnlyForMissingSettings(t *testing.T) {
 	screen := dryRunOnTerminal(t, "", clitest.ExitUsage, "--issuer", "https://t", "--redis", "r:1")
-	if want := vaultQuestion + "\nsignet: usage error: missing --vault; see signet init --help\n"; screen != want {
+	if want := vaultQuestion + "\nsignet: usage error: missing --vault; see `signet init --help`\n"; screen != want {
 		t.Errorf("got %q, want %q", screen, want)
 	}
 }
