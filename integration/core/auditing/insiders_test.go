@@ -349,7 +349,7 @@ var insiderAttacks = map[string]attack{
 			i.postAsRoot(t, role+"secret-id/destroy", map[string]any{"secret_id": created.Data["secret_id"]})
 			return ""
 		},
-		wantNote: "forged-host from " + insiderAddress,
+		wantNote: "forged-host) from " + insiderAddress,
 	},
 	// This attack is indistinguishable from a new replica unless --replicas lists the real
 	// replicas.
@@ -366,7 +366,7 @@ var insiderAttacks = map[string]attack{
 			i.write(t, chain)
 			return ""
 		},
-		wantNote: "replica signet-new at 127.0.0.67 requested 1 signature while authenticated as the issuer",
+		wantNote: "replica signet-new at 127.0.0.67 requested 1 signature while authenticated as signet-issuer",
 	},
 	"a secret ID that is created and then used in a response-wrapped login": {
 		act: func(t *testing.T, i *insider) string {
@@ -375,7 +375,7 @@ var insiderAttacks = map[string]attack{
 			i.do(t, "", http.MethodPost, "auth/approle/login", credentials, "X-Vault-Wrap-TTL", "60s")
 			return ""
 		},
-		wantNote: "wrapped-host from " + insiderAddress,
+		wantNote: "wrapped-host) from " + insiderAddress,
 	},
 	"a key owned by the insider and published by Signet": {
 		act:      func(*testing.T, *insider) string { return "" }, // see publishInsiderKey
