@@ -195,7 +195,7 @@ func (s *requestStack) testTokenExchange(t *testing.T) {
 	access, _ := s.Signet(0).StartSession(t, s.Demo, "user:bob")
 	testutil.WriteIn(t, s.term.dir, "user.jwt", access)
 	resp := s.curl(t, doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "subject_token@user.jwt", "SECRET", s.secrets["shop"]))
-	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, "docs/token-exchange.md").BlockWith(t, `"act"`, ", ...", ""))
+	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, "docs/token-exchange.md").BlockWith(t, `"user:bob"`, ", ...", ""))
 }
 
 // testMCPServer sends the request of the official MCP SDKs, which name the server's whole URL

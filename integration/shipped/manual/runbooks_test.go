@@ -40,6 +40,7 @@ curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -
 	commands := doctest.Read(t, "docs/key-rotation.md").Commands(t) + incidents + awaitNewKey + doctest.Read(t, "docs/recovery.md").Section(t, "Restore Vault").Commands(t)
 	commands = strings.NewReplacer(
 		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
+		"audit tokens ", "audit tokens --records "+filepath.Join(devstack.Dir, "logs", "issuance.jsonl")+" ", // this is no audit host
 	).Replace(commands)
 
 	// The rotate and revoke commands need --yes because there is no terminal for a
