@@ -67,7 +67,7 @@ func signLargestBatch(t *testing.T, stack *harness.Stack, ring string) (records 
 		chain.Add(time.Now(), audit.Record{Event: audit.EventToken, Batch: batch, Ring: ring, KeyVersion: 1, Input: input, JTI: items[n].Reference})
 	}
 	body := map[string]any{"key_version": "1", "marshaling_algorithm": "jws", "batch_input": items}
-	id := sender.do(t, token, http.MethodPost, "transit/sign/"+ring, body).RequestID
+	id := sender.do(t, token, http.MethodPost, "transit/sign/"+ring, body, "X-Correlation-Id", chain.HeadFor(items[size-1].Input)).RequestID
 	chain.Add(time.Now(), audit.Record{Event: audit.EventBatch, Batch: batch, Items: size, Outcome: audit.OutcomeIssued, RequestID: id})
 	chain.Add(time.Now(), audit.Record{Event: audit.EventStop})
 	return testutil.TempFile(t, "busy.jsonl", chain.Text())
