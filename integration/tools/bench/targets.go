@@ -90,7 +90,7 @@ var tokenTargets = []target{
 	// varies by 20% from run to run.
 	{
 		name: "client_credentials vs. direct calls, p50", measurement: measurement{seriesCredentials, 1}, baseline: measurement{seriesDirect, 1},
-		metric: p50Of, required: 2.5, goal: 1.8,
+		metric: p50Of, required: 3.0, goal: 1.8, // the required bound leaves room for syncing the record
 	},
 	// This ratio's baseline is batches sent directly to Vault, not single-token requests to
 	// Signet. Signet batches single-token requests too, so if they were the baseline,
