@@ -26,11 +26,13 @@ func (r *Run) Prepare(days []*Day) (err error) {
 			}
 			switch {
 			case d.stamps == nil: // the files' times say nothing, because 0.21.0 did not require keeping them
-				if save = err == nil; save {
+				if err == nil {
 					d.stamps, d.adopted = stamps, true
+					save = true
 				}
 			case d.lacksAny(stamps), !d.adopted && newest.After(d.Checked):
-				d.State, d.Tried, save = Open, time.Time{}, true
+				d.State, d.Tried = Open, time.Time{}
+				save = true
 			}
 		}
 		if !save {
