@@ -108,7 +108,7 @@ func (x *exposures) checkDevices(ctx context.Context) error {
 func (x *exposures) finish(ctx context.Context, notes *notes) {
 	logsRaw := slices.ContainsFunc(slices.Collect(maps.Keys(x.found)), func(s Scope) bool { return s.ID == logRawID })
 	if x.cfg.Vault == nil {
-		notes.add("Vault was not checked for other audit devices that log secrets in plaintext (log_raw) or for copies of Signet's keys, because no Vault token was provided")
+		notes.add("Vault was not checked for other audit devices that log secrets in plaintext (log_raw), because no Vault token was provided")
 	} else if !logsRaw {
 		if err := x.checkDevices(ctx); err != nil {
 			notes.add("could not check Vault for other audit devices that log secrets in plaintext (log_raw): " + err.Error())

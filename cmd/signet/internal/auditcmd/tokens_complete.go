@@ -39,7 +39,8 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Cover
 	if c.defaults.Results != "" {
 		days, _ = ledger.Load(c.defaults.Results, c.defaults.Since, time.Now()) // without results, every day is reconciled
 	}
-	periods := notClosed(o.span, listed.Records.From, slices.DeleteFunc(days, (*ledger.Day).FromOlderRelease))
+	days = slices.DeleteFunc(days, func(d *ledger.Day) bool { return !d.VouchesFor(listed) })
+	periods := outsideDays(o.span, listed.Records.From, days)
 	if len(periods) == 0 {
 		return nil
 	}
@@ -63,9 +64,8 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Cover
 			return fmt.Errorf("tokens may be missing: %w", err)
 		}
 
-		doubts := slices.DeleteFunc(result.Findings, func(f reconcile.Finding) bool { return !mayHideTokens(f.Kind) })
-		if len(doubts) > 0 {
-			advice := "for details, run `signet audit reconcile` for the same days"
+		if doubts := result.TokenDoubts(); len(doubts) > 0 {
+			advice := "for details, run `signet audit reconcile` for the same days; if the records are lost for good, list the remaining ones with --records"
 			if flags := coveredPeriod(o.span, &result.Summary.Coverage); flags != "" {
 				advice += "; Vault's log ends before the records do, so wait for the rest, or use " + flags
 			}
@@ -111,22 +111,16 @@ func arrivedLater(listed, reconciled *logmerge.Coverage, period logscan.Span, st
 	})
 }
 
-// mayHideTokens reports whether a finding casts doubt on a list of tokens. A change in Vault, which
-// is likely during an incident, does not.
-func mayHideTokens(k reconcile.Kind) bool {
-	return k.IndicatesMismatch() || !k.IndicatesMisuse() || k == reconcile.BrokenChain || k == reconcile.BadRecord
-}
-
-// notClosed returns the parts of the period that no closed day covers. The period's ends may be
+// outsideDays returns the parts of the period that none of the days covers. The period's ends may be
 // zero. Without a start, it begins with the first record.
-func notClosed(period logscan.Span, first time.Time, days []*ledger.Day) (parts []logscan.Span) {
+func outsideDays(period logscan.Span, first time.Time, days []*ledger.Day) (parts []logscan.Span) {
 	start := period.From
 	if start.IsZero() {
 		start = first
 	}
 	for _, d := range days {
 		inPeriod := d.End().After(start) && (period.To.IsZero() || d.From.Before(period.To))
-		if d.State == ledger.Open || !inPeriod {
+		if !inPeriod {
 			continue
 		}
 		if d.From.After(start) {

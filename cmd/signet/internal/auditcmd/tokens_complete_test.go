@@ -1,12 +1,16 @@
 package auditcmd
 
 import (
+	"os"
 	"regexp"
 	"testing"
 	"time"
 
 	"signet/admin/auditor/ledger"
 	"signet/admin/auditor/logscan"
+	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/audit"
+	"signet/audit/recordstest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil/expect"
 )
@@ -21,8 +25,38 @@ func TestTokensChecksThatListIsComplete(t *testing.T) {
 	wantAbsent(t, c.audit(clitest.ExitOK, "tokens --since 2026-03-02 --until 2026-03-03"), "added-later")
 	c.audit(clitest.ExitOK, "tokens --records logs/*/*/signet.*"+march2To4)
 
-	c.accept("Ann", id, "a drill")
+	// An acceptance closes the day, but does not bring the records back.
+	c.accept("Ann", id, "the host burned down")
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+march2To4), "tokens may be missing", id)
+	c.configure(", added-later", "")
+	c.night(5, clitest.ExitOK, "clean clean accepted clean")
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+march2To4), "tokens may be missing", id)
+}
+
+// Signet did not issue what a root token signed.
+func TestTokensPassesAcceptedOutsideSigner(t *testing.T) {
+	c := newCollector(t, 4)
+	c.forgeAs(manualToken("root"), march(3, 5))
+	c.deliver(march(5, 3))
+	c.audit(clitest.ExitFailed, "tokens"+march2To4)
+
+	c.accept("Ann", vaultlogtest.ID(c.requests), "a drill")
 	c.audit(clitest.ExitOK, "tokens"+march2To4)
+}
+
+func TestTokensNoticesRecordsDeletedFromClosedDay(t *testing.T) {
+	c := newCollector(t, 4)
+	c.now, c.records = march(3, 5), recordstest.Chain{Replica: "signet-2"}
+	c.addRecord(audit.Record{Event: audit.EventStart})
+	c.issue(99)
+	c.addRecord(audit.Record{Event: audit.EventStop})
+	c.chunks = append(c.chunks, &chunk{"signet.other", c.records.Text(), c.now, c.now}, &chunk{"vault.active", c.vaultLog.String(), c.now, c.now})
+	c.night(5, clitest.ExitOK, "clean clean clean clean")
+	clitest.WantContains(t, c.audit(clitest.ExitOK, "tokens"+march2To4), "jti-99")
+
+	c.must(os.Remove("logs/recent/20260303/signet.other"))
+
+	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+march2To4), "tokens may be missing")
 }
 
 func TestTokensReliesOnClosedDays(t *testing.T) {
@@ -42,14 +76,9 @@ func TestTokensNoticesRecordsThatArriveMeanwhile(t *testing.T) {
 	clitest.WantContains(t, out, "found records that the list lacks")
 }
 
-func TestNotClosed(t *testing.T) {
+func TestOutsideDays(t *testing.T) {
 	t.Parallel()
-	days := []*ledger.Day{
-		{From: march(1, 10), State: ledger.Clean},
-		{From: march(2, 0), State: ledger.Open},
-		{From: march(3, 0), State: ledger.Accepted},
-		{From: march(4, 0), State: ledger.Clean},
-	}
+	days := []*ledger.Day{{From: march(1, 10)}, {From: march(3, 0)}, {From: march(4, 0)}}
 	second, rest := logscan.Span{From: march(2, 0), To: march(3, 0)}, logscan.Span{From: march(5, 0)}
 
 	for name, c := range map[string]struct {
@@ -64,7 +93,7 @@ func TestNotClosed(t *testing.T) {
 		"older records":              {first: march(1, 9), want: []logscan.Span{{To: march(1, 10)}, second, rest}},
 		"newer records":              {first: march(6, 0), want: []logscan.Span{{}}},
 	} {
-		expect.Equal(t, name, notClosed(c.period, c.first, days), c.want)
+		expect.Equal(t, name, outsideDays(c.period, c.first, days), c.want)
 	}
 }
 
