@@ -32,8 +32,8 @@ type traffic struct {
 	// checkRejection is called for each response without a token, and returns an error if
 	// the response is unacceptable. If checkRejection is nil, every request must succeed.
 	checkRejection func(replica int, r harness.Response) error
-	// ignoreTimeouts keeps a 503 from checkRejection if it took long enough for a timeout to
-	// be the cause, as happens on a busy machine.
+	// ignoreTimeouts keeps a 503 from checkRejection if a timeout may be the cause, as happens
+	// on a busy machine; see [traffic.stalled].
 	ignoreTimeouts bool
 	// interval, if set, paces each connection's requests. A test that waits for key
 	// rotations sets it, so that it leaves the CPU to other tests.
@@ -47,6 +47,7 @@ type traffic struct {
 	stopped   atomic.Bool
 	callers   sync.WaitGroup
 	pending   sync.WaitGroup // tokens awaiting verification
+	lastSlow  sync.Map       // by replica, when its last slow response arrived
 
 	// Token counts.
 	issued       atomic.Int64
@@ -120,12 +121,13 @@ func (tr *traffic) requestToken(replica int) {
 		tr.failures.add(fmt.Errorf("requesting a token from replica %d: %w", replica, err))
 		return
 	}
+	stalled := tr.stalled(replica, sent, received)
 	token, ok := r.JSON["access_token"].(string)
 	switch {
 	case r.Status == http.StatusOK && ok:
 		tr.issued.Add(1)
 		tr.checkToken(replica, token, sent, received)
-	case tr.ignoreTimeouts && r.Status == http.StatusServiceUnavailable && received.Sub(sent) >= time.Second:
+	case tr.ignoreTimeouts && r.Status == http.StatusServiceUnavailable && stalled:
 	case tr.checkRejection == nil:
 		tr.failures.add(fmt.Errorf("replica %d: status %d after %v: %s", replica, r.Status, received.Sub(sent), r.Body))
 	default:
@@ -133,6 +135,17 @@ func (tr *traffic) requestToken(replica int) {
 			tr.failures.add(err)
 		}
 	}
+}
+
+// stalled reports whether this response or a recent one of the replica was slow. A stall also
+// makes the canary time out, and the replica then rejects requests at once until one succeeds.
+func (tr *traffic) stalled(replica int, sent, received time.Time) bool {
+	if received.Sub(sent) >= time.Second {
+		tr.lastSlow.Store(replica, received)
+	}
+	last, _ := tr.lastSlow.Load(replica)
+	at, _ := last.(time.Time)
+	return received.Sub(at) < 5*time.Second
 }
 
 // checkToken checks a new token's kid and schedules its verification.
