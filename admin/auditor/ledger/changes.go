@@ -30,7 +30,7 @@ func (r *Run) Prepare(days []*Day) (err error) {
 					d.stamps, d.adopted = stamps, true
 					save = true
 				}
-			case d.lacksAny(stamps), !d.adopted && newest.After(d.Checked):
+			case d.hasChanged(stamps, newest):
 				d.State, d.Tried = Open, time.Time{}
 				save = true
 			}
@@ -43,6 +43,12 @@ func (r *Run) Prepare(days []*Day) (err error) {
 		}
 	}
 	return errors.Join(listErr, err)
+}
+
+// IsCurrent reports whether a closed day's own files are known not to have changed since its check.
+func (r *Run) IsCurrent(d *Day) bool {
+	stamps, newest, err := r.stampFiles(d)
+	return err == nil && !d.hasChanged(stamps, newest)
 }
 
 // stampFiles returns a stamp for each of d's own files, and their newest modification time. A stamp
@@ -69,11 +75,12 @@ func (r *Run) stampFiles(d *Day) (stamps []string, newest time.Time, err error) 
 	return stamps, newest, err
 }
 
-// lacksAny reports whether one of the files is new or has changed. A file that is gone is no
+// hasChanged reports whether one of the files is new or has changed. A file that is gone is no
 // change, because old logs are deleted.
-func (d *Day) lacksAny(stamps []string) bool {
-	return slices.ContainsFunc(stamps, func(stamp string) bool {
+func (d *Day) hasChanged(stamps []string, newest time.Time) bool {
+	isNew := func(stamp string) bool {
 		_, found := slices.BinarySearch(d.stamps, stamp)
 		return !found
-	})
+	}
+	return slices.ContainsFunc(stamps, isNew) || (!d.adopted && newest.After(d.Checked))
 }

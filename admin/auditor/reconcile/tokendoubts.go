@@ -9,7 +9,8 @@ import "slices"
 // the record of a signature that a replica may have requested.
 func (r *Result) TokenDoubts() (doubts []Finding) {
 	for i := range r.Findings {
-		if f := &r.Findings[i]; f.Kind.has(mismatch|inconclusive) || f.Kind == BrokenChain || f.Kind == BadRecord {
+		f := &r.Findings[i]
+		if !f.addsKey && (f.Kind.has(mismatch|inconclusive) || f.Kind == BrokenChain || f.Kind == BadRecord) {
 			doubts = append(doubts, *f)
 		}
 	}

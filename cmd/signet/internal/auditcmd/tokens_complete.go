@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"signet/admin/auditor/archive"
 	"signet/admin/auditor/audithash"
 	"signet/admin/auditor/ledger"
 	"signet/admin/auditor/logmerge"
@@ -15,6 +17,8 @@ import (
 	"signet/admin/auditor/reconcile"
 	"signet/admin/auditor/records"
 	"signet/cmd/signet/internal/cli"
+	"signet/config"
+	"signet/internal/humanize"
 )
 
 // checkComplete returns an error unless Vault's log shows that the listed records have every
@@ -35,11 +39,10 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Cover
 		c.accept.path = c.defaults.Accept
 	}
 
-	var days []*ledger.Day
-	if c.defaults.Results != "" {
-		days, _ = ledger.Load(c.defaults.Results, c.defaults.Since, time.Now()) // without results, every day is reconciled
+	days, err := completeDays(&c.defaults, o.span, listed)
+	if err != nil {
+		return err
 	}
-	days = slices.DeleteFunc(days, func(d *ledger.Day) bool { return !d.VouchesFor(listed) })
 	periods := outsideDays(o.span, listed.Records.From, days)
 	if len(periods) == 0 {
 		return nil
@@ -65,7 +68,7 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Cover
 		}
 
 		if doubts := result.TokenDoubts(); len(doubts) > 0 {
-			advice := "for details, run `signet audit reconcile` for the same days; if the records are lost for good, list the remaining ones with --records"
+			advice := "for details, run `signet audit reconcile` for the same days; if the records are lost for good, " + listRemaining
 			if flags := coveredPeriod(o.span, &result.Summary.Coverage); flags != "" {
 				advice += "; Vault's log ends before the records do, so wait for the rest, or use " + flags
 			}
@@ -77,6 +80,35 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Cover
 	}
 	return nil
 }
+
+// completeDays returns the days of the period whose results show that the listed records have all
+// their tokens. It returns an error if a result shows that tokens are gone.
+func completeDays(auditor *config.Auditor, period logscan.Span, listed *logmerge.Coverage) (complete []*ledger.Day, err error) {
+	if auditor.Results == "" {
+		return nil, nil
+	}
+	days, _ := ledger.Load(auditor.Results, auditor.Since, time.Now()) // without results, every day is reconciled
+	run := ledger.Run{VaultLog: archive.Pattern(auditor.VaultLog), Records: archive.Pattern(auditor.Records)}
+	start := cmp.Or(period.From, listed.Records.From)
+
+	for _, d := range days {
+		want, known := d.Tokens()
+		if !known || !d.End().After(start) || (!period.To.IsZero() && !d.From.Before(period.To)) {
+			continue
+		}
+
+		switch got := listed.TokensOn(d.From); {
+		case got >= want && run.IsCurrent(d):
+			complete = append(complete, d)
+		case got < want && !d.From.Before(start): // otherwise the day's first hours may just have expired
+			return nil, fmt.Errorf("tokens may be missing: %s had %s when it was closed, but its records now have %d; restore their files, or %s",
+				d.Date(), humanize.Plural(want, "token", "tokens"), got, listRemaining)
+		}
+	}
+	return complete, nil
+}
+
+const listRemaining = "list the remaining ones with --records"
 
 // coveredPeriod returns the flags for the part of the period that Vault's log covers, if that log
 // ends within the period and before the records do. Otherwise it returns "".
@@ -111,18 +143,11 @@ func arrivedLater(listed, reconciled *logmerge.Coverage, period logscan.Span, st
 	})
 }
 
-// outsideDays returns the parts of the period that none of the days covers. The period's ends may be
-// zero. Without a start, it begins with the first record.
+// outsideDays returns the parts of the period that none of the days covers, all of which must overlap
+// it. The period's ends may be zero. Without a start, it begins with the first record.
 func outsideDays(period logscan.Span, first time.Time, days []*ledger.Day) (parts []logscan.Span) {
-	start := period.From
-	if start.IsZero() {
-		start = first
-	}
+	start := cmp.Or(period.From, first)
 	for _, d := range days {
-		inPeriod := d.End().After(start) && (period.To.IsZero() || d.From.Before(period.To))
-		if !inPeriod {
-			continue
-		}
 		if d.From.After(start) {
 			parts = append(parts, logscan.Span{From: period.From, To: d.From})
 		}

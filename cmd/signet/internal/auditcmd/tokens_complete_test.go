@@ -44,17 +44,36 @@ func TestTokensPassesAcceptedOutsideSigner(t *testing.T) {
 	c.audit(clitest.ExitOK, "tokens"+march2To4)
 }
 
-func TestTokensNoticesRecordsDeletedFromClosedDay(t *testing.T) {
-	c := newCollector(t, 4)
+// runOther adds the files of a second replica and a second Vault node, with one token on March 3.
+func (c *collector) runOther(recordsArrive, logArrives time.Time) {
 	c.now, c.records = march(3, 5), recordstest.Chain{Replica: "signet-2"}
 	c.addRecord(audit.Record{Event: audit.EventStart})
 	c.issue(99)
 	c.addRecord(audit.Record{Event: audit.EventStop})
-	c.chunks = append(c.chunks, &chunk{"signet.other", c.records.Text(), c.now, c.now}, &chunk{"vault.active", c.vaultLog.String(), c.now, c.now})
+	c.chunks = append(c.chunks,
+		&chunk{"signet.other", c.records.Text(), c.now, recordsArrive},
+		&chunk{"vault.other", c.vaultLog.String(), c.now, logArrives})
+}
+
+func TestTokensNoticesRecordsDeletedFromClosedDay(t *testing.T) {
+	c := newCollector(t, 4)
+	c.runOther(march(3, 5), march(3, 5))
 	c.night(5, clitest.ExitOK, "clean clean clean clean")
 	clitest.WantContains(t, c.audit(clitest.ExitOK, "tokens"+march2To4), "jti-99")
 
-	c.must(os.Remove("logs/recent/20260303/signet.other"))
+	for _, file := range []string{"signet.other", "vault.other"} {
+		c.must(os.Remove("logs/recent/20260303/" + file))
+		clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+march2To4), "2026-03-03 had 4 tokens", "now have 3")
+		c.audit(clitest.ExitOK, "tokens --since 2026-03-02 --until 2026-03-03")
+	}
+}
+
+func TestTokensDoesNotRelyOnChangedDay(t *testing.T) {
+	c := newCollector(t, 4)
+	c.runOther(never, march(5, 4))
+	c.night(5, clitest.ExitOK, "clean clean clean clean")
+
+	c.deliver(march(5, 4))
 
 	clitest.WantContains(t, c.audit(clitest.ExitFailed, "tokens"+march2To4), "tokens may be missing")
 }
@@ -84,16 +103,17 @@ func TestOutsideDays(t *testing.T) {
 	for name, c := range map[string]struct {
 		period logscan.Span
 		first  time.Time
+		days   []*ledger.Day
 		want   []logscan.Span
 	}{
-		"within closed days":         {period: logscan.Span{From: march(3, 5), To: march(4, 5)}},
-		"to the end of a closed day": {period: logscan.Span{From: march(3, 0), To: march(5, 0)}},
-		"within an open day":         {period: logscan.Span{From: march(2, 1), To: march(2, 2)}, want: []logscan.Span{{From: march(2, 1), To: march(2, 2)}}},
-		"no period":                  {first: march(1, 10), want: []logscan.Span{second, rest}},
-		"older records":              {first: march(1, 9), want: []logscan.Span{{To: march(1, 10)}, second, rest}},
+		"within closed days":         {period: logscan.Span{From: march(3, 5), To: march(4, 5)}, days: days[1:]},
+		"to the end of a closed day": {period: logscan.Span{From: march(3, 0), To: march(5, 0)}, days: days[1:]},
+		"within an open day":         {period: second, want: []logscan.Span{second}},
+		"no period":                  {first: march(1, 10), days: days, want: []logscan.Span{second, rest}},
+		"older records":              {first: march(1, 9), days: days, want: []logscan.Span{{To: march(1, 10)}, second, rest}},
 		"newer records":              {first: march(6, 0), want: []logscan.Span{{}}},
 	} {
-		expect.Equal(t, name, outsideDays(c.period, c.first, days), c.want)
+		expect.Equal(t, name, outsideDays(c.period, c.first, c.days), c.want)
 	}
 }
 
