@@ -1,7 +1,7 @@
 package vaultkeys_test
 
 import (
-	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,37 +9,52 @@ import (
 	"signet/signer"
 	"signet/testutil/expect"
 	"signet/vaultkeys"
-	"signet/vaultkeys/transit"
+	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaulttest"
 )
 
-// A replica does not reread a profile's key while that key signs. docs/security.md states this
-// limit.
-func TestExportableProfileKeySignsUntilRestart(t *testing.T) {
+func TestProfileKeyIsReread(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		vault := vaulttest.New(nil)
-		vault.CreateKey("app", "ecdsa-p256")
-		start := func() *vaultkeys.ProfileKeys {
-			keys := vaultkeys.NewProfileKeys(newSynctestRings(vault), []signer.Profile{{Name: "bot", Key: "app", Version: 1, Algorithm: signer.ES256}})
-			go func() { _ = keys.Run(t.Context(), time.Hour) }()
-			synctest.Wait()
-			return keys
-		}
-		running := start()
+	failWith := func(err error) func(*vaulttest.Fake) {
+		return func(v *vaulttest.Fake) { v.Fail(func(_, _ string) error { return err }) }
+	}
 
-		vault.SetFlags("app", vaulttest.KeyFlags{Exportable: true})
-		time.Sleep(2 * publishDelay)
+	for name, c := range map[string]struct {
+		change func(*vaulttest.Fake)
+		err    error
+		alarms []string
+	}{
+		"exportable": {
+			change: func(v *vaulttest.Fake) { v.SetFlags("app", vaulttest.KeyFlags{Exportable: true}) },
+			err:    signer.ErrUnavailable,
+			alarms: []string{"jwt_key_unusable", "misconfigured"},
+		},
+		"deleted":              {change: failWith(vaultapi.ErrNotFound), err: signer.ErrUnavailable, alarms: []string{"jwt_key_unusable"}},
+		"Vault is unavailable": {change: failWith(vaultapi.ErrUnavailable)},
+		"Vault is sealed":      {change: failWith(vaultapi.ErrSealed)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t, nil)
+				f.vault.CreateKey("app", "ecdsa-p256")
+				keys := vaultkeys.NewProfileKeys(f.rings, []signer.Profile{{Name: "bot", Key: "app", Version: 1, Algorithm: signer.ES256}})
+				go func() { _ = keys.Run(t.Context(), refreshInterval) }()
+				synctest.Wait()
+				wantProfileError(t, keys, "bot", nil)
 
-		if _, err := running.SigningKey("bot"); err != nil {
-			t.Errorf("SigningKey before a restart: %v", err)
-		}
-		expect.Equal(t, "alarms before a restart", len(running.Alarms()), 0)
+				c.change(f.vault)
+				time.Sleep(2 * refreshInterval)
+				synctest.Wait()
 
-		restarted := start()
-		if _, err := restarted.SigningKey("bot"); !errors.Is(err, transit.ErrMisconfigured) {
-			t.Errorf("SigningKey after a restart: got %v, want ErrMisconfigured", err)
-		}
-		expect.Equal(t, "alarms after a restart", len(restarted.Alarms()), 1)
-	})
+				wantProfileError(t, keys, "bot", c.err)
+				var kinds []string
+				for _, alarm := range keys.Alarms() {
+					kinds = append(kinds, alarm.Kind)
+				}
+				expect.Equal(t, "alarms", kinds, c.alarms)
+				expect.Equal(t, "misconfigured was counted", f.alarmCount(t, "app", "misconfigured") > 0, slices.Contains(c.alarms, "misconfigured"))
+			})
+		})
+	}
 }
