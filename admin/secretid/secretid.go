@@ -221,22 +221,34 @@ func isEmptyList(err error) bool {
 	return errors.Is(err, vaultapi.ErrNotFound) && !errors.Is(err, vaultapi.ErrNotMounted) && (!ok || len(apiErr.Messages) == 0)
 }
 
+// IsMissingRole reports whether err, an error from [List], means that the role does not exist. The
+// message comes from pathRoleSecretIDList in Vault's builtin/credential/approle/path_role.go.
+func IsMissingRole(err error) bool {
+	apiErr, ok := errors.AsType[*vaultapi.Error](err)
+	return ok && slices.ContainsFunc(apiErr.Messages, func(m string) bool {
+		return strings.HasPrefix(m, "role ") && strings.HasSuffix(m, " does not exist")
+	})
+}
+
 // A Login is a Vault token obtained through an AppRole.
 type Login struct {
 	Accessor string
+	Role     string            // the path of the AppRole
 	metadata map[string]string // copied from the SecretID
 }
+
+// Host returns the host that the login's SecretID was created for, or "" if no host is recorded.
+func (l *Login) Host() string { return l.metadata[hostKey] }
 
 // Used reports whether the login was made with secretID. It compares their metadata, which
 // is unique for every SecretID created by [Create]. SecretIDs created with the Vault CLI
 // have no metadata, so Used cannot tell them apart: a login made with one matches them all.
 func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.metadata, secretID.Metadata) }
 
-// Logins returns the tokens that were obtained through role and are still valid. Vault does
+// Logins returns the tokens that were obtained through roles and are still valid. Vault does
 // not index tokens by role, so Logins has to look up every token in Vault. It calls
 // progress before each lookup. It cannot find batch tokens; see [IssuesBatchTokens].
-func Logins(ctx context.Context, vault Vault, role string, progress func(done, total int)) ([]Login, error) {
-	method, roleName, _ := strings.Cut(role, "/role/") // e.g. auth/approle and signet-issuer
+func Logins(ctx context.Context, vault Vault, roles []string, progress func(done, total int)) ([]Login, error) {
 	accessors, err := vault.List(ctx, "auth/token/accessors")
 	if err != nil && !isEmptyList(err) {
 		return nil, err
@@ -263,9 +275,11 @@ func Logins(ctx context.Context, vault Vault, role string, progress func(done, t
 			return nil, err
 		}
 
-		if token.Path == method+"/login" && token.Metadata[roleKey] == roleName {
+		method, isLogin := strings.CutSuffix(token.Path, "/login")
+		role := method + "/role/" + token.Metadata[roleKey]
+		if isLogin && slices.Contains(roles, role) {
 			delete(token.Metadata, roleKey) // Login.Used compares the remaining keys
-			logins = append(logins, Login{Accessor: accessor, metadata: token.Metadata})
+			logins = append(logins, Login{Accessor: accessor, Role: role, metadata: token.Metadata})
 		}
 	}
 	return logins, nil

@@ -47,7 +47,6 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 	const (
 		ok, failed, usage = clitest.ExitOK, clitest.ExitFailed, clitest.ExitUsage
 		assumed           = "has no keeper section, so the keeper is assumed to use " + keeperRolePath
-		stillHas          = `host "app1" still has a SecretID for the keeper`
 	)
 	type routes = map[string]http.Handler
 	denied := clitest.Respond(http.StatusForbidden, `{"errors":["permission denied"]}`)
@@ -83,29 +82,7 @@ func TestSecretIDCommandsOnHostWithoutKeeper(t *testing.T) {
 			command: "new --for app1", routes: routes{"auth/token/lookup-self": denied},
 			want: "limited uses", unwanted: "--accessor",
 		},
-		"revocation with limited uses": {
-			command: "revoke --for app1 --yes", routes: limitedUses,
-			want: "limited uses", request: issuerRolePath + "/secret-id-accessor/destroy",
-		},
-		"revoke the keeper": {
-			command: "revoke --for app1 --keeper --yes",
-			want:    assumed, unwanted: stillHas, request: keeperRolePath + "/secret-id-accessor/destroy",
-		},
-		"revoke the issuer": {command: "revoke --for app1 --yes", want: stillHas, unwanted: assumed},
-		"dry run":           {command: "revoke --for app1 --dry-run", want: stillHas},
-		"host with only a keeper": {
-			command: "revoke --for app1 --yes", routes: routes{issuerRolePath + "/secret-id-accessor/lookup": secretIDOf("app2", "issuer")},
-			code: failed, want: stillHas,
-		},
-		"host without a keeper": {
-			command: "revoke --for app1 --yes", routes: routes{keeperRolePath + "/secret-id-accessor/lookup": secretIDOf("keys1", "keeper")},
-			unwanted: "keeper",
-		},
-		"unreadable keeper role": {
-			command: "revoke --for app1 --yes", routes: routes{keeperRolePath + "/secret-id": denied},
-			want: `cannot tell whether host "app1" also has a SecretID for the keeper`,
-		},
-		"expired SecretID": {command: "revoke --for app2 --keeper --yes", code: failed, want: "revoke --logins --config CONFIG --keeper`"},
+		"expired SecretID": {command: "revoke --for app2 --yes", code: failed, want: "revoke --logins --config CONFIG`"},
 		"no logins":        {command: "revoke --logins --keeper --yes", code: failed, want: "the keeper may use another mount"},
 		"one login": {
 			command: "revoke --logins --keeper --yes",
@@ -148,7 +125,7 @@ func TestKeeperSectionOverridesTheAssumption(t *testing.T) {
 		code          int
 		want          string
 	}{
-		"another mount":             {ownMount, "revoke --for app1 --keeper --yes", clitest.ExitFailed, "auth/keepers/role/signet-keeper has no SecretID"},
+		"another mount":             {ownMount, "revoke --for app1 --keeper --yes", clitest.ExitOK, "auth/keepers/role/signet-keeper has no SecretID"},
 		"another method":            {tokenFile, "revoke --for app1 --keeper --yes", clitest.ExitUsage, "uses the token_file auth method"},
 		"issuer beside that method": {tokenFile, "revoke --for app1 --yes", clitest.ExitOK, ""},
 	} {
