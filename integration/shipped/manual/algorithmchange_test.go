@@ -45,8 +45,10 @@ func TestAlgorithmChange(t *testing.T) {
 			c.passNight(t)
 		}},
 		{"putting it first in `rings`", func() {
+			oldKID := harness.KID(t, c.host.ClientCredentials(t, c.Demo))
 			c.setRings(t, newRing+c.oldRing)
 			c.Restart(t, c.host)
+			expect.Equal(t, "kid before publish_delay has passed", harness.KID(t, c.host.ClientCredentials(t, c.Demo)), oldKID)
 			c.passNight(t)
 		}},
 		{"Save its public keys", func() { c.term.run(t, section.BlockWith(t, "curl")) }},
@@ -93,7 +95,11 @@ func TestAlgorithmChange(t *testing.T) {
 
 func newAlgorithmChange(t *testing.T) *algorithmChange {
 	t.Helper()
-	in := &incident{Stack: harness.New(t, &harness.Options{Audit: true, Keeper: true, RetryOn503: true})}
+	times := harness.KeyTimes{
+		PublishDelay: 24 * time.Hour, MaxTTL: time.Hour, RotationPeriod: 2160 * time.Hour, RetireMargin: 5 * time.Minute,
+		RefreshInterval: harness.RefreshInterval, JWKSMaxAge: 5 * time.Minute, StaleIfError: time.Hour, ClockSkew: 5 * time.Second,
+	}
+	in := &incident{Stack: harness.New(t, &harness.Options{Audit: true, Keeper: true, RetryOn503: true, Times: &times})}
 	in.host = in.Signet(0)
 	in.term = newTerminal(t, filepath.Dir(in.Config(0))).withVault(in.Vault, in.Vault.RootToken)
 

@@ -57,12 +57,12 @@ func TestRestoreHostFromBackup(t *testing.T) {
 			runbook, host := f.section(t, "docs/recovery.md", "Replace a host"), f.on("new")
 
 			host.run(t, runbook.BlockWith(t, "--credentials-dir"))
-			revoke := strings.SplitAfter(runbook.BlockWith(t, "--for HOST"), "\n")
-			host.run(t, confirmed(strings.Replace(revoke[0], "HOST", "app2", 1)))
-			for i, flag := range []string{"", " --keeper"} {
+			revoke := runbook.BlockWith(t, "--for HOST")
+			host.run(t, confirmed(strings.Replace(revoke, "HOST", "app2", 1)))
+			for _, flag := range []string{"", " --keeper"} {
 				listed := host.run(t, inlineCommand(t, runbook, "signet vault secret-id list")+flag)
 				oldest := regexp.MustCompile(`(?m)^[0-9a-f-]{36}`).FindString(listed)
-				host.run(t, confirmed(strings.Replace(revoke[i], "--for HOST", "--accessor "+oldest, 1)))
+				host.run(t, confirmed(strings.Replace(revoke, "--for HOST", "--accessor "+oldest+flag, 1)))
 			}
 			if !strings.Contains(f.read(t, "new/signet.yaml"), "\nkeeper:") {
 				f.addKeeper(t, "new")

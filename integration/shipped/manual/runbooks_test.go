@@ -71,7 +71,7 @@ curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -
 
 // expectedWarning matches the warning about the devstack's short publish_delay, and those whose
 // action is a procedure's next step.
-var expectedWarning = regexp.MustCompile(`\]\.publish_delay: |until they refresh the JWKS|still has a SecretID for the keeper|is exportable, .* neither start|--all does not revoke`)
+var expectedWarning = regexp.MustCompile(`\]\.publish_delay: |until they refresh the JWKS|is exportable, .* neither start|--all does not revoke`)
 
 // wantNoWarning fails the test on any other warning. A warning during a correct procedure would
 // teach operators to ignore the warnings about a revocation that missed.
