@@ -254,16 +254,16 @@ func (in *incident) useRenamedCertificates(t *testing.T) (lockOut func()) {
 	return func() {
 		renamed := in.issueCertificate(t, ca, "issuer", "new")
 		in.issueCertificate(t, ca, "keeper", "new")
-		// The command must warn exactly when Vault rejects the new certificate.
-		for _, c := range []struct {
-			suffix       string
-			wantRejected bool
-		}{{".pem", true}, {"-chain.pem", false}} {
-			out := in.rebind(t, "issuer"+c.suffix, "keeper"+c.suffix)
-			warned, rejected := strings.Contains(out, "warning:"), in.logIn(t, renamed) == ""
-			if warned != c.wantRejected || rejected != c.wantRejected {
-				t.Errorf("issuer%s: warned = %t and rejected = %t, want both %t:\n%s", c.suffix, warned, rejected, c.wantRejected, out)
-			}
+
+		withoutCA := in.page.BlockWith(t, "--bound-to", "NEW_KEEPER", "keeper.pem", "NEW", "issuer.pem")
+		wantText(t, "the output without the CA", in.term.run(t, strings.TrimSpace(withoutCA)+" 2>&1 || echo refused"), "refused")
+		if in.logIn(t, in.attacker.logins["issuer"]) == "" {
+			t.Error("the refused command changed the role")
+		}
+
+		in.rebind(t, "issuer-chain.pem", "keeper-chain.pem")
+		if in.logIn(t, renamed) == "" {
+			t.Error("Vault rejects the new certificate")
 		}
 	}
 }
