@@ -108,6 +108,20 @@ func TestLoadBalancerProbe(t *testing.T) {
 	}
 }
 
+func TestRootDoesNotAdmitGatewaysCallers(t *testing.T) {
+	t.Parallel()
+	s := newTestServer(t)
+	for target, want := range map[string]int{
+		"/?audience=api&scope=read": http.StatusBadRequest,
+		"/?scope=read&audience=api": http.StatusBadRequest,
+		"/?source=monitor":          http.StatusOK,
+	} {
+		if w := s.send(request(http.MethodGet, target, "")); w.Code != want {
+			t.Errorf("GET %s: got status %d, want %d", target, w.Code, want)
+		}
+	}
+}
+
 func TestOpsPaths(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
