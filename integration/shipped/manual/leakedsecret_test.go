@@ -86,7 +86,7 @@ func TestLeakedSecretRunbookWithCopy(t *testing.T) {
 	in.Restart(t, in.host)
 
 	replace := func(id string) string {
-		return in.term.run(t, "exec 2>&1\n"+in.page.BlockWith(t, "--replace", "orders", id))
+		return in.term.run(t, "exec 2>&1\nset +e\n"+in.page.BlockWith(t, "--replace", "orders", id)) // a copy fails the first command
 	}
 	outputs := map[string]string{"orders": replace("orders")}
 	for _, match := range regexp.MustCompile(`client (\w+) in \S+ has a copy`).FindAllStringSubmatch(outputs["orders"], -1) {

@@ -45,7 +45,11 @@ func TestDeletingSecretNamesItsCopies(t *testing.T) {
 			}
 
 			args := append([]string{"client", "secret", "original", "--config", config}, strings.Fields(c.flags)...)
-			_, stderr := signet.Run(t, clitest.ExitOK, args...)
+			wantCode := clitest.ExitOK
+			if c.want != nil && name != "dry run" {
+				wantCode = clitest.ExitFailed
+			}
+			_, stderr := signet.Run(t, wantCode, args...)
 
 			var got []string
 			for _, match := range regexp.MustCompile(`warning: client (\w+) in \w+\.yaml has a copy`).FindAllStringSubmatch(stderr, -1) {
