@@ -42,7 +42,7 @@ func (l List) addComparison(c *replicas.Comparison) {
 	switch {
 	case len(c.Differing()) > 0:
 	case c.Gap() != "":
-		l.add(item, NotChecked, c.Gap(), "check again once every replica runs this version")
+		l.Fail(item, c.Gap(), "check again once every replica runs this version")
 	default:
 		text, _ := c.Agreement()
 		l.add(item, OK, text, "")

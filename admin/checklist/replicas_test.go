@@ -32,9 +32,9 @@ func TestReplicasItem(t *testing.T) {
 	}{
 		"same":                     {fixedReports{same, true}, OK, "{a runs 1.0 with 1 client } {b runs 1.0 with 1 client }"},
 		"different":                {fixedReports{different, true}, ToDo, "b runs 1.0 with 1 client, and differs"},
-		"incomplete":               {fixedReports{same, false}, NotChecked, "a replica may be missing"},
+		"incomplete":               {fixedReports{same, false}, ToDo, "a replica may be missing"},
 		"different and incomplete": {fixedReports{different, false}, ToDo, "differs"},
-		"none":                     {fixedReports{}, NotChecked, "no replica reports"},
+		"none":                     {fixedReports{}, ToDo, "no replica reports"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			comparison, err := replicas.Compare(t.Context(), c.source, replicas.Files{})

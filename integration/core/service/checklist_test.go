@@ -101,9 +101,9 @@ func TestCheckClaimsOnlyWhatItSaw(t *testing.T) {
 	harness.OnlyOn(t, harness.Process, harness.Docker)
 	stack := harness.New(t, &harness.Options{Audit: true})
 
-	wantUnchecked := func(t *testing.T, c harness.Command, items string, wantCode int) {
+	want := func(t *testing.T, c harness.Command, items, result string, wantCode int) {
 		t.Helper()
-		if code, details := c.AwaitCheck(t, items, "not_checked", "--config", stack.Config(0)); code != wantCode {
+		if code, details := c.AwaitCheck(t, items, result, "--config", stack.Config(0)); code != wantCode {
 			t.Errorf("got exit code %d, want %d: %s", code, wantCode, details)
 		}
 	}
@@ -115,17 +115,17 @@ func TestCheckClaimsOnlyWhatItSaw(t *testing.T) {
 		"another address":    {VaultToken: stack.Vault.RootToken, Env: []string{"VAULT_ADDR=" + stack.Vault.Addr}},
 		"invalid address":    {VaultToken: stack.Vault.RootToken, Env: []string{"VAULT_ADDR=?"}},
 	} {
-		t.Run(name, func(t *testing.T) { wantUnchecked(t, c, "audit-device heads", 3) })
+		t.Run(name, func(t *testing.T) { want(t, c, "audit-device heads", "to_do", 3) })
 	}
 
 	testutil.WriteIn(t, stack.CredentialsDir, "secret_id", "not-the-secret-id")
-	wantUnchecked(t, harness.Command{}, "clock", 3)
+	want(t, harness.Command{}, "clock", "not_checked", 3)
 	stack.VaultLink.Cut()
-	wantUnchecked(t, harness.Command{}, "vault clock", 1)
+	want(t, harness.Command{}, "vault clock", "not_checked", 1)
 
 	stack.VaultLink.Restore()
 	stack.RedisLink.Cut()
-	wantUnchecked(t, harness.Command{}, "redis persistence keeper", 1)
+	want(t, harness.Command{}, "redis persistence keeper", "not_checked", 1)
 }
 
 // TestCheckAsksTheReplica covers the faults that Vault's settings and the keeper's lease hide.

@@ -1,7 +1,6 @@
 package service_test
 
 import (
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -32,8 +31,8 @@ var linesBesideReplica = []scriptLine{
 	{"health", 0},
 	{"serve --check", 2}, // the harness's short durations get warnings
 	{"serve --check --without-secrets", 2},
-	{"check --accept $ITEMS", 0},
-	{"check --accept $ITEMS -o json", 0},
+	{"check", 0},
+	{"check -o json", 0},
 	{"token --issuer $ISSUER --client demo --client-secret-file secret", 0},
 	{"token check token.jwt --issuer $ISSUER --audience https://api.example.com", 0},
 	{"token check token.jwt --issuer $ISSUER --audience https://api.example.com -o json", 0},
@@ -178,15 +177,7 @@ func newScriptShell(t *testing.T) *scriptShell {
 	s.link(t, "vault.log", "records.jsonl")
 	s.Run(t, "vault", "secret-id", "new", "--for", "app2").Want(t, 0) // so that every attempt finds a previous one
 
-	var checklist struct{ Items []struct{ Name string } }
-	if err := json.Unmarshal([]byte(s.Run(t, "check", "-o", "json").Stdout), &checklist); err != nil {
-		t.Fatal(err)
-	}
-	var items []string
-	for _, item := range checklist.Items {
-		items = append(items, item.Name)
-	}
-	s.variables = strings.NewReplacer("$ITEMS", strings.Join(items, ","), "$ISSUER", stack.Signet(0).URL, "$VAULT", stack.Vault.Addr, "$REDIS", stack.Redis.Addr)
+	s.variables = strings.NewReplacer("$ISSUER", stack.Signet(0).URL, "$VAULT", stack.Vault.Addr, "$REDIS", stack.Redis.Addr)
 	return s
 }
 
@@ -208,6 +199,11 @@ func (s *scriptShell) check(t *testing.T, l scriptLine) {
 		l.stderr++ // root is told to use the job's user
 	}
 
+	wantCode := 0
+	if strings.HasPrefix(l.line, "check") {
+		wantCode = 3 // the harness's issuer URL uses http, which cannot be accepted
+	}
+
 	var r harness.Result
 	var lines int
 	for range 10 {
@@ -218,11 +214,11 @@ func (s *scriptShell) check(t *testing.T, l scriptLine) {
 		s.restoreClients(t)
 
 		lines = len(slices.Collect(strings.Lines(r.Stderr)))
-		if r.Code == 0 && lines == l.stderr {
+		if r.Code == wantCode && lines == l.stderr {
 			return
 		}
 	}
-	r.Want(t, 0)
+	r.Want(t, wantCode)
 	t.Errorf("got %d lines on stderr, want %d; print new advice with cli.Notef\n%s", lines, l.stderr, r.Stderr)
 }
 

@@ -1,7 +1,6 @@
 package servecmd
 
 import (
-	"encoding/json"
 	"testing"
 
 	"github.com/alicebob/miniredis/v2"
@@ -33,14 +32,7 @@ func TestCheckListsReplicasOnAnyHost(t *testing.T) {
 
 			stdout, _ := clitest.New(NewCheck).Run(t, clitest.ExitFound, "check", "-o", "json", "--config", clitest.WriteConfig(t, c.files))
 
-			var got struct{ Items checklist.List }
-			if err := json.Unmarshal([]byte(stdout), &got); err != nil {
-				t.Fatal(err)
-			}
-			results := map[string]checklist.Result{}
-			for _, item := range got.Items {
-				results[item.Name] = item.Result
-			}
+			results := checkResults(t, stdout)
 			clitest.WantContains(t, stdout, "web-1 runs 1.0 with 1 client")
 			expect.Equal(t, "replicas", results["replicas"], checklist.OK)
 			expect.Equal(t, "config", results["config"], c.wantConfig)
