@@ -62,6 +62,15 @@ func ForAuditor(cfg *config.Config, text []byte) (Files, error) {
 	return c.finish([]string{vault.CACert, vault.TLS.Cert, vault.TLS.Key})
 }
 
+// ProposeConfiguration renames signet.yaml in f, so that unpacking f leaves a host's own file
+// alone. It returns the new name.
+func (f Files) ProposeConfiguration() string {
+	const name = configurationFile + ".new"
+	f[name] = f[configurationFile]
+	delete(f, configurationFile)
+	return name
+}
+
 // sameContent reports whether both files are readable and equal.
 func sameContent(a, b string) bool {
 	first, firstErr := os.ReadFile(a)   //nolint:gosec // G304: the path comes from the configuration

@@ -86,15 +86,6 @@ vault:
 	}
 }
 
-func TestGitIgnoresAuditorCredentials(t *testing.T) {
-	t.Parallel()
-	files := setup.Files{}
-	files.IgnoreCredentials("auditor")
-	if !strings.HasSuffix(string(files["auditor/.gitignore"]), "\n*\n") {
-		t.Errorf("got %q, want a .gitignore for the whole directory", files)
-	}
-}
-
 func TestForAuditorFailsWithoutVaultCA(t *testing.T) {
 	t.Parallel()
 	text := []byte(withoutVault + "vault: {address: 'https://v', ca_cert: missing, " + appRoleAuth + "}")

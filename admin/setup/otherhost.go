@@ -110,7 +110,7 @@ func (c *collector) addSecret(s config.Secret) error {
 	if err != nil {
 		return fmt.Errorf("cannot give the other host the secret in the environment variable %s: set that variable for this command (`sudo -E` preserves it): %w", s.Env, err)
 	}
-	name := "credentials/" + strings.ToLower(s.Env)
+	name := secretName(c.dir, s)
 	c.files[name] = []byte(value + "\n")
 	variable := regexp.MustCompile(`\benv:[ \t]*["']?` + regexp.QuoteMeta(s.Env) + `\b["']?`)
 	c.text = variable.ReplaceAllLiteralString(c.text, "file: "+name)
@@ -124,16 +124,9 @@ func (c *collector) addPath(path string) error {
 		return nil
 	}
 
-	name, err := filepath.Rel(c.dir, path)
-	if err != nil {
-		return err
-	}
-	// A file outside the configuration directory is given a name inside it. For example,
-	// /pki/ca.pem becomes pki-ca.pem.
-	if !filepath.IsLocal(name) {
-		localName := strings.ReplaceAll(strings.Trim(path, "/"), "/", "-")
-		c.text = strings.NewReplacer(path, localName, name, localName).Replace(c.text)
-		name = localName
+	name := localName(c.dir, path)
+	if relative, _ := filepath.Rel(c.dir, path); name != relative {
+		c.text = strings.NewReplacer(path, name, cmp.Or(relative, path), name).Replace(c.text)
 	}
 
 	return filepath.WalkDir(path, func(file string, entry fs.DirEntry, err error) error {
@@ -147,6 +140,26 @@ func (c *collector) addPath(path string) error {
 		c.files[name+strings.TrimPrefix(file, path)] = content
 		return nil
 	})
+}
+
+// secretName returns the name of the file that holds s on another host, or "" if s is not set.
+func secretName(dir string, s config.Secret) string {
+	switch {
+	case s.Env != "":
+		return "credentials/" + strings.ToLower(s.Env)
+	case s.File != "":
+		return localName(dir, s.File)
+	}
+	return ""
+}
+
+// localName returns path relative to the configuration directory dir. A file outside dir is given a
+// name inside it. For example, /pki/ca.pem becomes pki-ca.pem.
+func localName(dir, path string) string {
+	if name, err := filepath.Rel(dir, path); err == nil && filepath.IsLocal(name) {
+		return name
+	}
+	return strings.ReplaceAll(strings.Trim(path, "/"), "/", "-")
 }
 
 func exists(path string) bool {

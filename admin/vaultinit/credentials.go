@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"signet/admin/secretid"
+	"signet/internal/gitignore"
 	"signet/internal/regularfile"
 	"signet/internal/textfile"
 	"signet/vaultkeys/transit"
@@ -97,6 +98,9 @@ func (c *Config) writeAllCredentials(ctx context.Context, r *report) error {
 func (c *Config) writeCredentials(ctx context.Context, r *report, id vaultspec.Identity, dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("creating the directory: %w", err)
+	}
+	if err := gitignore.Add(dir, "role_id", "secret_id"); err != nil {
+		return fmt.Errorf("keeping them out of Git: %w", err)
 	}
 
 	role := id.Login.Role(id.Policy)

@@ -7,6 +7,7 @@ import (
 
 	"signet/admin/vaultinit"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/vaultkeys/transit"
 	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
@@ -60,4 +61,13 @@ func TestNeedsCredentials(t *testing.T) {
 	if vaultinit.NeedsCredentials(t.Context(), withoutFiles, "signet-issuer", nil) {
 		t.Error("without configured files: got true, want false")
 	}
+}
+
+func TestCredentialsStayOutOfGit(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+
+	mustRun(t, newFakeVault(), func(c *vaultinit.Config) { c.CredentialsDir = dir })
+
+	expect.Equal(t, ".gitignore", string(testutil.ReadFile(t, filepath.Join(dir, ".gitignore"))), "/role_id\n/secret_id\n")
 }

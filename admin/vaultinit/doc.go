@@ -25,4 +25,6 @@
 // files produce it, starting at Config.printScript in script_print.go. That function runs the
 // same planner against a commandRecorder, which acts as an empty Vault and turns each write
 // into a command of the Vault CLI. The recorder also decides which failures stop the script.
+// What the planner would read in a real Vault, the script reads when it runs: see script_guards.go,
+// script_algorithm.go, script_roles.go and script_keyoperator.go.
 package vaultinit

@@ -128,10 +128,6 @@ func TestEveryLayoutKeepsWarningsAndNextSteps(t *testing.T) {
 			prepare: func(f *fakeVault, _ *vaultinit.Config) { delete(f.stored, "transit/keys/signet-refresh") },
 			want:    "logs out all users",
 		},
-		"existing deployment": {
-			prepare: func(_ *fakeVault, cfg *vaultinit.Config) { cfg.Fresh = true },
-			want:    "already exists in Vault",
-		},
 		"no credentials yet": {
 			prepare: func(*fakeVault, *vaultinit.Config) {},
 			want:    "On each Signet host that has no credentials yet",

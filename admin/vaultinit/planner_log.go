@@ -15,6 +15,9 @@ import (
 // engine may hold other teams' secrets, so it is neither created nor configured.
 func (c *Config) ownsLogEngine() bool { return c.LogMount() == c.Name.RevocationMount() }
 
+// logHead returns the path of the secret that a replica writes before it first becomes ready.
+func (c *Config) logHead() string { return c.RevocationLog + "/head" }
+
 // logEngineStep returns the step that mounts the revocation log's KV engine.
 func (p *planner) logEngineStep(ctx context.Context) ([]step, error) {
 	path := p.cfg.LogMount()

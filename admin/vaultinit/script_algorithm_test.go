@@ -23,6 +23,7 @@ const formattingCLI = `vault() {
     ":read -field=type transit/keys/old-web") echo rsa-3072 ;;
     ":policy read signet-issuer") echo "$POLICY" ;;
     *write*) echo "wrote as $VAULT_FORMAT" ;;
+    :*) echo "No value found" >&2; return 2 ;;
     *) echo '{}' ;;
   esac
 }

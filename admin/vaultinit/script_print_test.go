@@ -15,12 +15,14 @@ import (
 	"signet/vaultkeys/vaultspec"
 )
 
-// printKeyType is the part of a fake CLI that knows the types of the tests' keys.
+// printKeyType is the part of a fake CLI that knows the types of the tests' keys, and has no
+// policies or roles.
 const printKeyType = `case "$*" in
   "read -field=type "*/web) echo ecdsa-p256; exit ;;
   "read -field=type "*/legacy) echo hmac; exit ;;
   "read -field=type "*/github) echo rsa-2048; exit ;;
   "read -field=type "*/pq) echo ml-dsa; exit ;;
+  "read auth/"*-issuer | "read auth/"*-keeper | "read "*sys/policy | "policy read "*) echo "No value found" >&2; exit 2 ;;
 esac
 `
 
@@ -78,9 +80,6 @@ func TestScriptSkipsExistingKeys(t *testing.T) {
 			t.Errorf("%s: want one write if it is missing and none otherwise, got\n%s\nand\n%s", key, first, later)
 		}
 	}
-	if !strings.Contains(later, "write auth/approle/role/signet-issuer ") {
-		t.Errorf("a later ticket does not repair the role:\n%s", later)
-	}
 }
 
 func TestScriptLabelsCredentials(t *testing.T) {
@@ -89,15 +88,6 @@ func TestScriptLabelsCredentials(t *testing.T) {
 		want := strings.ReplaceAll(`Credentials of the ROLE role:\n.*-ROLE/role-id\n.*-ROLE/secret-id`, "ROLE", role)
 		if !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("the output does not match %s:\n%s", want, out)
-		}
-	}
-}
-
-func TestScriptWarnsAboutExistingRoles(t *testing.T) {
-	script := mustRun(t, newFakeVault(), func(c *vaultinit.Config) { c.Conn = nil })
-	for _, want := range []string{"resets their token lifetimes", "role_changed"} {
-		if !strings.Contains(strings.ReplaceAll(script, "\n# ", " "), want) {
-			t.Errorf("the script lacks %q:\n%s", want, script)
 		}
 	}
 }

@@ -14,14 +14,13 @@ import (
 )
 
 // runScript runs script with a fake vault command. The fake prints each argument in angle
-// brackets, and also echoes stdin if the last argument is "-". Reading a policy fails
-// unless the POLICIES environment variable is set.
+// brackets, and also echoes stdin if the path is followed by "-".
 func runScript(t *testing.T, script string) (dir, out string, code int) {
 	t.Helper()
 	dir = t.TempDir()
 	testutil.WriteFile(t, filepath.Join(dir, "script.sh"), script)
 	program := filepath.Join(dir, "vault")
-	testutil.WriteFile(t, program, "#!/bin/sh\n"+printKeyType+"if [ \"$2\" = read ] && [ -z \"$POLICIES\" ]; then exit 2; fi\nprintf '<%s>' \"$@\"; echo\nfor last; do :; done\nif [ \"$last\" = - ]; then cat; fi\n")
+	testutil.WriteFile(t, program, "#!/bin/sh\n"+printKeyType+"printf '<%s>' \"$@\"; echo\nif [ \"$3\" = - ]; then cat; fi\n")
 	if err := os.Chmod(program, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -82,10 +81,6 @@ func TestScriptSurvivesEmail(t *testing.T) {
 	const keyOperatorWrite = "<policy><write><signet-key-operator>"
 	if !strings.Contains(out, keyOperatorWrite) {
 		t.Errorf("the key operator policy was not written:\n%s", out)
-	}
-	_, outWithPolicies, _ := runScript(t, "export POLICIES=1\n"+script)
-	if strings.Contains(outWithPolicies, keyOperatorWrite) || !strings.Contains(outWithPolicies, "<policy><write><signet-keeper>") {
-		t.Errorf("with existing policies: want all but the key operator policy to be overwritten, got\n%s", outWithPolicies)
 	}
 
 	wrapped, err := exec.CommandContext(t.Context(), "fold", "-s", "-w", "76", filepath.Join(dir, "script.sh")).Output()

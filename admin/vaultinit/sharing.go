@@ -2,7 +2,6 @@ package vaultinit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -11,76 +10,70 @@ import (
 	"signet/admin/secretid"
 	"signet/internal/logsafe"
 	"signet/internal/textfile"
-	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaultspec"
 )
 
-// checkSharing prevents a new configuration from silently joining an existing deployment.
-// It returns an error if another host's SecretID has a different issuer URL in its
-// metadata, and adds a warning if none does.
+const nameInUseRemedy = "To set up a separate service, rerun this command with --name NAME. " +
+	"To add a host to that deployment, run `signet init --for replica` on one of its hosts. " +
+	"If no host is left, restore its signet.yaml and clients file, and rerun this command"
+
+// checkSharing returns an error if `signet init` would join another host's deployment. Keys and
+// policies alone do not show that, because a failed run or Terraform leaves them too.
 func (p *planner) checkSharing(ctx context.Context) error {
-	if !p.cfg.Fresh || !p.sharesKeys {
+	if (!p.cfg.Fresh && !p.cfg.NewHost) || !p.sharesKeys {
 		return nil
 	}
 
-	var foundOwn, foundOther bool
-	for _, id := range p.cfg.Identities() {
-		recorded, own, err := p.secretIDsWithIssuer(ctx, id)
+	var others []secretid.Info
+	hasOwn := false
+	for _, id := range p.cfg.appRoles() {
+		all, own, err := p.secretIDs(ctx, id)
 		if err != nil {
-			return fmt.Errorf("listing the SecretIDs of %s: %w", id.Policy, err)
+			return fmt.Errorf("listing the SecretIDs of %s, to see whether its name is in use: %w", id.Policy, err)
 		}
-		for _, info := range recorded {
-			if info.Accessor == own { // a failed run can be retried with a corrected issuer URL
-				foundOwn = true
-				continue
-			}
-			if info.Issuer() != p.cfg.IssuerURL {
-				return fmt.Errorf("a deployment named %s already exists in Vault with the issuer %q, not %q%s (according to the metadata of the SecretID with accessor %s in role %s). "+
-					"To set up a separate service, rerun this command with --name NAME. "+
-					"To add a host to that deployment, run `signet init --for replica` on one of its hosts",
-					p.cfg.Name, info.Issuer(), p.cfg.IssuerURL, logsafe.Difference(info.Issuer(), p.cfg.IssuerURL), info.Accessor, id.Policy)
-			}
-			foundOther = true
-		}
+		hasOwn = hasOwn || own != ""
+		// A failed run can be retried, also with a corrected issuer URL.
+		others = append(others, slices.DeleteFunc(all, func(info secretid.Info) bool { return info.Accessor == own })...)
 	}
 
-	evidence := "Its issuer URL is unknown, because none of the SecretIDs visible to your token has an issuer in its metadata."
-	if foundOther {
-		evidence = "It has the same issuer URL."
-	} else if foundOwn {
-		evidence = "Only this host's own SecretIDs name an issuer URL, so the URL was not compared."
+	if !p.cfg.Fresh && slices.ContainsFunc(others, func(info secretid.Info) bool { return info.Issuer() == p.cfg.IssuerURL }) {
+		return nil
 	}
-	p.warnings = append(p.warnings, fmt.Sprintf("a deployment named %s already exists in Vault. %s\n"+
-		"This configuration shares its keys, refresh tokens and sessions. This is expected if you are adding a replica\n"+
-		"or retrying a failed `signet init`. To set up a separate service, remove any files that this command wrote\n"+
-		"and rerun it with --name NAME.\n", p.cfg.Name, evidence))
+	for _, info := range others {
+		if issuer := info.Issuer(); issuer != "" && issuer != p.cfg.IssuerURL {
+			return fmt.Errorf("a deployment named %s already exists in Vault with the issuer %q, not %q%s (according to the SecretID with accessor %s). %s",
+				p.cfg.Name, issuer, p.cfg.IssuerURL, logsafe.Difference(issuer, p.cfg.IssuerURL), info.Accessor, nameInUseRemedy)
+		}
+	}
+	if !p.cfg.Fresh {
+		return nil
+	}
+
+	inUse := len(others) > 0
+	if !inUse && !hasOwn && p.hasLogEngine { // replicas with another auth method have no SecretIDs
+		var err error
+		if inUse, err = p.find(ctx, p.cfg.logHead(), nil); err != nil {
+			return err
+		}
+	}
+	if inUse {
+		return fmt.Errorf("a deployment named %s already exists in Vault. %s", p.cfg.Name, nameInUseRemedy)
+	}
 	return nil
 }
 
-// secretIDsWithIssuer returns the SecretIDs that belong to id's AppRole and have an issuer
-// URL in their metadata, and the accessor of the SecretID that this host holds, if any.
-//
-// It returns none if the Vault token is not allowed to list SecretIDs, as is the case with
-// early versions of the operator policy.
-func (p *planner) secretIDsWithIssuer(ctx context.Context, id vaultspec.Identity) (recorded []secretid.Info, own string, err error) {
-	if id.Login.Method != vaultspec.AppRole {
-		return nil, "", nil
-	}
+// secretIDs returns the SecretIDs of id's AppRole, and the accessor of the one that this host
+// holds, if any.
+func (p *planner) secretIDs(ctx context.Context, id vaultspec.Identity) (all []secretid.Info, own string, err error) {
 	role := id.Login.Role(id.Policy)
 	if exists, err := p.find(ctx, role, nil); !exists {
 		return nil, "", err
 	}
-
-	all, err := secretid.List(ctx, p.cfg.Conn, role)
-	if errors.Is(err, vaultapi.ErrPermissionDenied) {
-		return nil, "", nil
-	}
-	if err != nil {
+	if all, err = secretid.List(ctx, p.cfg.Conn, role); err != nil {
 		return nil, "", err
 	}
-
 	own, err = p.ownAccessor(ctx, role, id.Login.SecretIDFile)
-	return slices.DeleteFunc(all, func(info secretid.Info) bool { return info.Issuer() == "" }), own, err
+	return all, own, err
 }
 
 // ownAccessor returns the accessor of the SecretID stored in file, or "" if the file does

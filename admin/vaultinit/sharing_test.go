@@ -29,22 +29,25 @@ func freshInit(dir, issuer string) func(*vaultinit.Config) {
 
 func TestJoiningExistingDeployment(t *testing.T) {
 	t.Parallel()
-	const conflict = `with the issuer "` + firstIssuer + `", not "` + secondIssuer + `"`
+	const conflict, inUse = `with the issuer "` + firstIssuer + `", not "` + secondIssuer + `"`, "--for replica"
 	for name, c := range map[string]struct {
-		recorded          []string // the issuer URLs recorded in the existing SecretIDs
-		role              string   // the role that those SecretIDs belong to
-		listErr           error
-		wantErr, wantWarn string
+		recorded        []string // the issuer URLs recorded in the existing SecretIDs
+		role            string   // the role that those SecretIDs belong to
+		listErr         error
+		started, copied bool
+		wantErr         string
 	}{
 		"different issuer":                    {recorded: []string{firstIssuer}, role: issuerRole, wantErr: conflict},
-		"different issuer in keeper SecretID": {recorded: []string{firstIssuer}, role: "auth/approle/role/signet-keeper", wantErr: conflict},
+		"different issuer in keeper SecretID": {recorded: []string{firstIssuer}, role: keeperRole, wantErr: conflict},
 		"one of several issuers differs":      {recorded: []string{secondIssuer, "", firstIssuer}, role: issuerRole, wantErr: conflict},
 		"lookalike issuer":                    {recorded: []string{"https://s\u0435cond.example.com"}, role: issuerRole, wantErr: "(character 10 is U+0435"},
-		"same issuer":                         {recorded: []string{"", secondIssuer}, role: issuerRole, wantWarn: "It has the same issuer"},
-		"no issuer recorded":                  {recorded: []string{""}, role: issuerRole, wantWarn: "Its issuer URL is unknown"},
-		"no SecretIDs":                        {wantWarn: "Its issuer URL is unknown"},
-		"listing denied":                      {listErr: vaultapi.ErrPermissionDenied, wantWarn: "Its issuer URL is unknown"},
-		"listing fails":                       {listErr: vaultapi.ErrUnavailable, wantErr: "listing the SecretIDs of signet-issuer"},
+		"same issuer":                         {recorded: []string{"", secondIssuer}, role: issuerRole, wantErr: inUse},
+		"no issuer recorded":                  {recorded: []string{""}, role: issuerRole, wantErr: inUse},
+		"another auth method":                 {started: true, wantErr: inUse},
+		"unfinished setup":                    {},
+		"listing denied":                      {listErr: vaultapi.ErrPermissionDenied, wantErr: "listing the SecretIDs of signet-issuer"},
+		"existing file, same issuer":          {recorded: []string{firstIssuer, secondIssuer}, role: issuerRole, copied: true},
+		"existing file, different issuer":     {recorded: []string{firstIssuer}, role: issuerRole, copied: true, wantErr: conflict},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -55,18 +58,23 @@ func TestJoiningExistingDeployment(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			if c.started {
+				f.stored[logHead] = map[string]any{}
+			}
 			f.fail["list "+issuerRole+"/secret-id"] = c.listErr
 
-			out, err := run(t, f, freshInit(t.TempDir(), secondIssuer))
+			_, err := run(t, f, func(cfg *vaultinit.Config) {
+				freshInit(t.TempDir(), secondIssuer)(cfg)
+				cfg.Fresh, cfg.NewHost = !c.copied, c.copied
+			})
+
 			if c.wantErr != "" {
-				if err == nil || !strings.Contains(err.Error(), c.wantErr) {
-					t.Errorf("got error %v, want %q", err, c.wantErr)
-				}
+				wantError(t, err, c.wantErr)
 				wantWrites(t, f)
 				return
 			}
-			if err != nil || !strings.Contains(out, c.wantWarn) {
-				t.Errorf("got error %v, want a warning with %q:\n%s", err, c.wantWarn, out)
+			if err != nil {
+				t.Error(err)
 			}
 			wantWrites(t, f, issuerRole+"/secret-id")
 		})
@@ -107,32 +115,6 @@ func TestRetryWithCorrectedIssuer(t *testing.T) {
 	})
 }
 
-func TestOwnSecretIDIsNotDenied(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		otherHost bool
-		want      string
-	}{
-		"alone":             {want: "Only this host's own SecretIDs"},
-		"with another host": {otherHost: true, want: "It has the same issuer URL."},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f, dir := newFakeVault(), t.TempDir()
-			mustRun(t, f, freshInit(dir, firstIssuer))
-			if c.otherHost {
-				mustRun(t, f, freshInit(t.TempDir(), firstIssuer))
-			}
-
-			out := mustRun(t, f, freshInit(dir, firstIssuer))
-
-			if !strings.Contains(out, c.want) {
-				t.Errorf("the warning lacks %q:\n%s", c.want, out)
-			}
-		})
-	}
-}
-
 func TestSecretIDRequestMetadata(t *testing.T) {
 	t.Parallel()
 	for owner, want := range map[secretid.Owner]string{
@@ -148,31 +130,5 @@ func TestSecretIDRequestMetadata(t *testing.T) {
 		if got != want {
 			t.Errorf("%+v: got %q, want %q", owner, got, want)
 		}
-	}
-}
-
-func TestSharingWarningIsPrintedOnce(t *testing.T) {
-	t.Parallel()
-	confirm := func() error { return nil }
-	for name, c := range map[string]struct {
-		confirm func() error
-		dryRun  bool
-	}{
-		"without confirmation": {},
-		"with confirmation":    {confirm: confirm},
-		"dry run":              {confirm: confirm, dryRun: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f := newFakeVault()
-			mustRun(t, f, nil)
-			out := mustRun(t, f, func(cfg *vaultinit.Config) {
-				freshInit(t.TempDir(), firstIssuer)(cfg)
-				cfg.Confirm, cfg.DryRun = c.confirm, c.dryRun
-			})
-			if n := strings.Count(out, "warning: a deployment named signet already exists"); n != 1 {
-				t.Errorf("got %d warnings, want 1:\n%s", n, out)
-			}
-		})
 	}
 }

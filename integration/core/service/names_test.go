@@ -262,9 +262,8 @@ func (i *isolationTest) revokeAllKeys(t *testing.T) {
 	})
 }
 
-// rerunInit runs "signet init" with the neighbor's name. The command must reject a
-// different issuer. With the same issuer, it must warn that the new configuration shares
-// the deployment's keys and sessions.
+// rerunInit runs "signet init" with the neighbor's name. The command must fail,
+// whatever the issuer.
 func (i *isolationTest) rerunInit(t *testing.T) {
 	t.Helper()
 	i.neighbor.run(t, "vault", "init").Want(t, 0)
@@ -277,7 +276,7 @@ func (i *isolationTest) rerunInit(t *testing.T) {
 	if match == nil {
 		t.Fatalf("the error does not name the recorded issuer: %s", result.Stderr)
 	}
-	initWith(match[1]).Want(t, 0, "shares its keys, refresh tokens and sessions")
+	initWith(match[1]).Want(t, 1, "--for replica")
 }
 
 // accessorPattern matches a SecretID accessor in JSON output.

@@ -101,18 +101,18 @@ func TestInit(t *testing.T) {
 	checkFlags, _, _ = strings.Cut(checkFlags, "\n")
 	operator.Run(t, strings.Fields("check"+checkFlags)...).Want(t, 3, "the issuer URL uses http")
 
-	// A second run changes nothing and reports that it ignored the new issuer.
-	out = signetInit("--issuer", "https://other.example.com").Want(t, 0, "Ignored: --issuer").Output()
+	// A second run changes nothing, and rejects another issuer.
+	signetInit("--issuer", "https://other.example.com").Want(t, 2, "differs from --issuer")
+	out = signetInit(flags...).Want(t, 0).Output()
 	if changeLine.MatchString(out) || !bytes.Equal(testutil.ReadFile(t, configFile), written) {
 		t.Errorf("the second run changed something:\n%s", out)
 	}
 
-	// When run in a new directory with a different issuer, init must not join the existing
-	// deployment or leave a configuration behind. With the same issuer, it is allowed to
-	// join.
+	// When run in a new directory, init must not join the existing
+	// deployment or leave a configuration behind.
 	second := append([]string{"init", "--dir", t.TempDir()}, servers...)
 	operator.Run(t, append(second, "--issuer", "https://other.example.com")...).Want(t, 1, issuer, "--name NAME", "--for replica")
-	operator.Run(t, append(second, "--issuer", issuer)...).Want(t, 0, "It has the same issuer")
+	operator.Run(t, append(second, "--issuer", issuer)...).Want(t, 1, "--for replica")
 
 	// After Vault loses its keys and AppRoles, the stored credentials are invalid, so init
 	// must write a new role_id and secret_id for both the replicas and the keeper.

@@ -41,7 +41,7 @@ func TestInitAlgorithm(t *testing.T) {
 		if got := vault.Must(t, http.MethodGet, "transit/keys/"+c.key, nil)["type"]; got != c.keyType {
 			t.Errorf("%q: got key type %v, want %s", c.flags, got, c.keyType)
 		}
-		signetInit(dir, "--algorithm", "EdDSA").Want(t, 0, "is left unchanged", "--algorithm")
+		signetInit(dir, "--algorithm", "EdDSA").Want(t, 2, "already exists", "--algorithm")
 	}
 
 	signetInit(t.TempDir(), "--algorithm", "").Want(t, 2, "--algorithm is empty")

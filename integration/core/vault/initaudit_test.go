@@ -46,11 +46,7 @@ func TestSetupReconciles(t *testing.T) {
 				in.asAdmin(t, provision)
 				in.asAdmin(t, "signet vault check")
 				in.issueToken(t)
-				var want []string
-				if ticket && method != "approle" { // the auditor cannot verify the roles' workloads
-					want = []string{"role_changed", "role_changed"}
-				}
-				in.wantFindings(t, "after adding a ring", want...)
+				in.wantFindings(t, "after adding a ring")
 			})
 		}
 	}

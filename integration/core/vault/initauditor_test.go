@@ -71,11 +71,11 @@ func TestInitForAuditor(t *testing.T) {
 	}
 
 	// An existing role is left alone.
-	if out := pack(policy).Want(t, 0, "present      role").Stderr; strings.Contains(out, "warning") {
+	if out := pack(policy).Want(t, 0, "present      role", "signet.yaml.new").Stderr; strings.Contains(out, "warning") {
 		t.Errorf("unexpected warning:\n%s", out)
 	}
 	vault.Must(t, http.MethodPost, role, map[string]string{"token_policies": "signet-auditor,extra"})
-	pack(policy).Want(t, 0, "warning: the role has the policies", "extra")
+	pack(policy).Want(t, 1, "the role has the policies", "extra")
 	if got := fmt.Sprint(vault.Must(t, http.MethodGet, role, nil)); !strings.Contains(got, "extra") {
 		t.Errorf("the role was overwritten: %s", got)
 	}

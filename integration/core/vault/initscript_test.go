@@ -16,6 +16,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/doctest"
 	"signet/testutil/expect"
 )
 
@@ -78,14 +79,6 @@ func TestInitWithTicket(t *testing.T) {
 		if out := run(vaultTeamEnv, "", signet, append([]string{"vault", "check"}, args...)...); !strings.Contains(out, " checks passed\n") {
 			t.Errorf("signet vault check: %s", out)
 		}
-	}
-
-	// `signet init --ticket` writes a configuration and prints the same script as `signet
-	// vault init --dry-run`.
-	initTicket := run(nil, "", signet, "init", "--dir", "new", "--issuer", "http://"+harness.FreeAddr(t), "--vault", vault.Addr, "--redis", redis.Addr, "--ticket")
-	dryRun := run(nil, "", signet, "vault", "init", "--config", filepath.Join(dir, "new", "signet.yaml"), "--dry-run")
-	if !strings.HasSuffix(initTicket, dryRun) || !strings.Contains(initTicket, "Secret for client app") {
-		t.Errorf("signet init --ticket:\n%s\nand signet vault init:\n%s", initTicket, dryRun)
 	}
 
 	// The script imports this key for release-bot. The key is in PKCS #1 format, like the
@@ -159,6 +152,16 @@ func TestTicketWithLimitedToken(t *testing.T) {
 	harness.InstallVaultCommand(t, dir)
 	ticket := harness.Command{Dir: dir}.
 		Run(t, "init", "--ticket", "--issuer", "https://tokens.example.com", "--vault", vault.Addr, "--redis", harness.NewRedis(t).Addr).Want(t, 0).Stdout
+	runAs := func(policy string) harness.Result {
+		t.Helper()
+		return harness.Command{
+			Program:    "sh",
+			Dir:        dir,
+			Stdin:      ticket,
+			VaultToken: vault.NewToken(t, policy),
+			Env:        []string{"VAULT_ADDR=" + vault.Addr, "PATH=" + dir + ":" + os.Getenv("PATH")},
+		}.Run(t)
+	}
 	runTicket := func(paths ...string) harness.Result {
 		t.Helper()
 		var policy strings.Builder
@@ -166,26 +169,18 @@ func TestTicketWithLimitedToken(t *testing.T) {
 			fmt.Fprintf(&policy, "path %q { capabilities = [\"create\", \"read\", \"update\"] }\n", path)
 		}
 		vault.Must(t, http.MethodPut, "sys/policies/acl/team", map[string]any{"policy": policy.String()})
-		return harness.Command{
-			Program:    "sh",
-			Dir:        dir,
-			Stdin:      ticket,
-			VaultToken: vault.NewToken(t, "team"),
-			Env:        []string{"VAULT_ADDR=" + vault.Addr, "PATH=" + dir + ":" + os.Getenv("PATH")},
-		}.Run(t)
+		return runAs("team")
 	}
 	const keys, log, policies, roles = "transit/keys/*", "signet-revocations/config", "sys/policies/acl/*", "auth/approle/role/*"
 
-	for range 2 {
-		out := runTicket(keys, log, policies, roles).Want(t, 0).Stdout
-		expect.Equal(t, "wrapping tokens", strings.Count(out, "wrapping_token:"), 2)
-	}
+	out := runTicket(keys, log, policies, roles).Want(t, 0).Stdout
+	expect.Equal(t, "wrapping tokens", strings.Count(out, "wrapping_token:"), 2)
 	mount, _ := vault.Must(t, http.MethodGet, "sys/mounts", nil)["transit/"].(map[string]any)
 	expect.Equal(t, "seal_wrap", mount["seal_wrap"], true)
 
-	// The roles exist by now, so only the script keeps these runs from creating credentials.
-	for _, paths := range [][]string{{log, policies, roles}, {keys, log, roles}, {keys, policies, roles}, {keys, log, policies, "auth/approle/role/+/secret-id"}} {
-		out := runTicket(paths...).Want(t, 1, "permission denied", "Stopped.").Stdout
-		expect.Equal(t, fmt.Sprint("wrapping tokens with ", paths), strings.Count(out, "wrapping_token:"), 0)
-	}
+	// This token cannot see whether the name is in use. The documented one can.
+	out = runTicket(keys, log, policies, roles).Want(t, 1, "permission denied", "Stopped.").Stdout
+	vault.Must(t, http.MethodPut, "sys/policies/acl/setup", map[string]any{"policy": doctest.Read(t, "deploy/vault/operator.hcl").Text})
+	out += runAs("setup").Want(t, 0, "Created no SecretID").Stdout
+	expect.Equal(t, "later wrapping tokens", strings.Count(out, "wrapping_token:"), 0)
 }

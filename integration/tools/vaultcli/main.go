@@ -25,6 +25,11 @@ func main() {
 	}
 }
 
+// A missingError has the words by which a ticket recognizes a missing path.
+type missingError string
+
+func (e missingError) Error() string { return string(e) }
+
 var errUsage = errors.New("no such command")
 
 // runVaultCommand emulates the Vault CLI commands that appear in Signet's output and
@@ -56,8 +61,7 @@ func runVaultCommand(args []string) error {
 		if err != nil {
 			return err
 		}
-		printSecret(secret, flags["field"])
-		return nil
+		return printSecret(secret, flags["field"])
 	}
 	return fmt.Errorf("%w: %q", errUsage, words)
 }
@@ -78,7 +82,7 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 			return nil, err
 		}
 		if text == "" {
-			return nil, fmt.Errorf("no policy named: %s", words[0])
+			return nil, missingError("No policy named: " + words[0])
 		}
 		_, err = fmt.Println(strings.TrimSpace(text))
 		return nil, err
@@ -128,16 +132,26 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 	"read": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		secret, err := client.Logical().Read(words[0])
 		if err == nil && secret == nil {
-			err = fmt.Errorf("no value found at %s", words[0])
+			err = missingError("No value found at " + words[0])
 		}
 		return secret, err
 	},
 	"list": func(client *hashicorp.Client, flags map[string]string, words []string) (*hashicorp.Secret, error) {
 		secret, err := client.Logical().List(words[0])
-		if err != nil || secret == nil || flags["format"] != "json" {
-			return secret, err
+		switch {
+		case err != nil:
+			return nil, err
+		case secret == nil:
+			return nil, missingError("No value found at " + words[0])
+		case flags["format"] == "json":
+			return nil, json.NewEncoder(os.Stdout).Encode(secret.Data["keys"])
 		}
-		return nil, json.NewEncoder(os.Stdout).Encode(secret.Data["keys"])
+		fmt.Println("Keys\n----")
+		keys, _ := secret.Data["keys"].([]any)
+		for _, key := range keys {
+			fmt.Println(key)
+		}
+		return nil, nil
 	},
 	"delete": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return client.Logical().Delete(words[0])
@@ -152,9 +166,9 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 
 // printSecret prints a Vault response as a table. If field is not empty, it prints only
 // that field's value.
-func printSecret(secret *hashicorp.Secret, field string) {
+func printSecret(secret *hashicorp.Secret, field string) error {
 	if secret == nil {
-		return
+		return nil
 	}
 	fields := secret.Data
 	if secret.WrapInfo != nil {
@@ -164,12 +178,16 @@ func printSecret(secret *hashicorp.Secret, field string) {
 		fields = map[string]any{"token": secret.Auth.ClientToken}
 	}
 	if field != "" {
+		if fields[field] == nil {
+			return fmt.Errorf("field %q not present in secret", field)
+		}
 		fmt.Print(fields[field])
-		return
+		return nil
 	}
 	for name, value := range fields {
 		fmt.Printf("%-20s %v\n", name, value)
 	}
+	return nil
 }
 
 // transitImport imports a base64-encoded PKCS #8 private key from file, as Vault's

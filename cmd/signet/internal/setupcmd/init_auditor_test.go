@@ -7,6 +7,7 @@ import (
 
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestInitForAuditorChecksTheRole(t *testing.T) {
@@ -25,7 +26,7 @@ func TestInitForAuditorChecksTheRole(t *testing.T) {
 		code         int
 		want         string
 	}{
-		"role can sign":                   {"a", signing, roleID, clitest.ExitOK, "warning: the role has the policies"},
+		"role can sign":                   {"a", signing, roleID, clitest.ExitFailed, "the role has the policies"},
 		"role is unreadable":              {"a", rejected, roleID, clitest.ExitFailed, "creating the auditor's role"},
 		"role cannot be created":          {"a", notMounted, roleID, clitest.ExitFailed, "vault auth enable"},
 		"RoleID is unreadable":            {"a", role, rejected, clitest.ExitFailed, "reading the RoleID"},
@@ -44,6 +45,39 @@ func TestInitForAuditorChecksTheRole(t *testing.T) {
 			clitest.WantContains(t, stderr, c.want)
 			if c.code != clitest.ExitOK && (archive != "" || requested(path+"/secret-id")) {
 				t.Error("the command failed, but created an archive or a SecretID")
+			}
+		})
+	}
+}
+
+func TestSecondAuditorArchiveKeepsSettings(t *testing.T) {
+	const path = "auth/approle/role/signet-auditor"
+	for name, c := range map[string]struct {
+		flags     []string
+		secretIDs string
+		want      []string // the configuration's name in each archive
+	}{
+		"ticket":                          {flags: []string{"--ticket"}, want: []string{"signet.yaml", "signet.yaml.new"}},
+		"token":                           {secretIDs: `[]`, want: []string{"signet.yaml", "signet.yaml.new"}},
+		"first archive from another host": {secretIDs: `["a"]`, want: []string{"signet.yaml.new"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			config, _ := tenantVault(t, "", map[string]http.Handler{
+				path:                vaultData(`{"token_policies":["signet-auditor"]}`),
+				path + "/role-id":   vaultData(`{"role_id":"r"}`),
+				path + "/secret-id": vaultData(`{"secret_id":"s","secret_id_accessor":"a","keys":` + c.secretIDs + `}`),
+
+				path + "/secret-id-accessor/lookup": vaultData(`{"secret_id_accessor":"a"}`),
+			})
+			testutil.WriteFile(t, config, string(testutil.ReadFile(t, config))+"auditor: {vault: {auth: {method: approle, role_id: {file: a}, secret_id: {file: b}}}}\n")
+
+			for _, want := range c.want {
+				archive, _ := signet.Run(t, clitest.ExitOK, append([]string{"init", "--for", "auditor", "--dir", filepath.Dir(config)}, c.flags...)...)
+
+				files := unpack(t, archive)
+				for _, file := range []string{"signet.yaml", "signet.yaml.new"} {
+					expect.Equal(t, "has "+file, files[file] != "", file == want)
+				}
 			}
 		})
 	}

@@ -10,7 +10,6 @@ import (
 	"signet/admin/setup"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
-	"signet/internal/shellword"
 )
 
 // writeConfiguration writes newFiles, if any, and creates the directories for credentials and
@@ -18,7 +17,7 @@ import (
 func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config, newFiles setup.Files) error {
 	if newFiles == nil {
 		cli.PrintStatus(cmd, "present", "configuration", cfg.Path())
-		if err := createCredentialsDirs(cfg); err != nil {
+		if err := o.createCredentialsDirs(cfg, nil); err != nil {
 			return err
 		}
 		return cli.OutputError(cmd.OutOrStdout())
@@ -30,7 +29,7 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 	if err := setup.CreateRecordsDir(o.Dir); err != nil {
 		return fmt.Errorf("creating the directory for issuance records: %w", err)
 	}
-	if err := createCredentialsDirs(cfg); err != nil { // before newFiles, which may hold the Redis password
+	if err := o.createCredentialsDirs(cfg, newFiles); err != nil { // before newFiles, which may hold the Redis password
 		return err
 	}
 
@@ -42,17 +41,27 @@ func (o *initOptions) writeConfiguration(cmd *cobra.Command, cfg *config.Config,
 	return cli.OutputError(cmd.OutOrStdout())
 }
 
-// createCredentialsDirs creates the directories of the configured SecretID files.
-func createCredentialsDirs(cfg *config.Config) error {
-	files := []string{cfg.Vault.Auth.SecretID.File}
+// createCredentialsDirs creates the directories for the missing SecretID files, and for the
+// credentials in newFiles.
+func (o *initOptions) createCredentialsDirs(cfg *config.Config, newFiles setup.Files) error {
+	logins := []config.Auth{cfg.Vault.Auth}
 	if cfg.Keeper != nil {
-		files = append(files, cfg.Keeper.Auth.SecretID.File)
+		logins = append(logins, cfg.Keeper.Auth)
 	}
-	for _, file := range files {
-		if file == "" || !cli.IsMissing(file) {
-			continue
+	var files []string
+	for _, auth := range logins {
+		if file := auth.SecretID.File; file != "" && cli.IsMissing(file) {
+			files = append(files, file)
 		}
-		if err := setup.CreateCredentialsDir(filepath.Dir(file)); err != nil {
+	}
+	for name := range newFiles {
+		if filepath.Dir(name) == "credentials" {
+			files = append(files, filepath.Join(o.Dir, name))
+		}
+	}
+
+	for _, file := range files {
+		if err := setup.CreateCredentialsDir(filepath.Dir(file), filepath.Base(file)); err != nil {
 			return fmt.Errorf("creating the credentials directory: %w", err)
 		}
 	}
@@ -60,7 +69,7 @@ func createCredentialsDirs(cfg *config.Config) error {
 }
 
 // removeConfiguration removes newFiles after the Vault setup has failed. Otherwise the next
-// run would keep this signet.yaml and ignore any corrected flags.
+// run would keep this signet.yaml and reject any corrected flags.
 func (o *initOptions) removeConfiguration(cmd *cobra.Command, path string, newFiles setup.Files) error {
 	if newFiles == nil {
 		return nil
@@ -81,9 +90,6 @@ func (o *initOptions) writeFirstClient(cmd *cobra.Command, cfg *config.Config) (
 	if cli.Exists(file) {
 		if _, err := cli.ReadClients(cfg); err != nil {
 			return "", cli.MarkViolations(err)
-		}
-		if cmd.Flags().Changed("client") || cmd.Flags().Changed("audience") {
-			cli.Warnf(cmd, "%s already exists, so --client and --audience are ignored. To add a client, run `signet client add ID --config %s --audience URL`", file, shellword.Quote(cfg.Path()))
 		}
 		cli.PrintStatus(cmd, "present", "clients", file)
 		return "", nil

@@ -1,0 +1,51 @@
+package vaultinit
+
+import (
+	"fmt"
+	"strings"
+)
+
+// extendsPolicy defines the shell's version of [planner.keyOperatorStep]. Its arguments are the
+// policy's name, the log's path and the rings. A ring is new if the issuer's stored policy lacks it.
+//
+// The awk program reads the stored policy and then the wanted one, and prints the missing rules. It
+// fails if such a rule is for neither a new ring nor the log, or if an unknown rule has a wildcard,
+// which the new rules would override. The body is a subshell, so that no error stops the script.
+const extendsPolicy = `# Creates a policy, or adds new rings to it unless it was edited.
+extends_policy() (
+  name=$1 log=$2 new='^$'; shift 2
+  if ! found policy read "$name"; then
+    vault policy write "$name" "$name.hcl"; exit
+  fi
+  for ring; do
+    case $issuer_policy in *"/keys/$ring\""*) continue; esac
+    new="$new|/(keys|hmac)/$ring"'["/]'
+  done
+  added=$(printf '%s\n' "$out" | awk -v new="$new" -v own="\"$log\"" '
+    /^path / { rule = ""; path = $2 }
+    { rule = rule "\n" $0 }
+    $0 != "}" { next }
+    NR == FNR { stored[rule] = path; next }
+    rule in stored { delete stored[rule]; next }
+    path !~ new && path != own { exit 1 }
+    { print rule }
+    END { for (rule in stored) if (stored[rule] ~ /[*+]/) exit 1 }
+  ' - "$name.hcl") || exit 1
+  [ -n "$added" ] || exit 0
+  expiration=$(get read -field=expiration "sys/policies/acl/$name" \
+    2> /dev/null)
+  [ -z "$expiration" ] || exit 1
+  printf '%s\n%s\n' "$out" "$added" > "$name.hcl" &&
+    vault policy write "$name" "$name.hcl"
+)`
+
+// keyOperatorCommand returns the command that creates or extends the key operator's policy. The
+// script continues without that policy, because the service does not need it.
+func (c *Config) keyOperatorCommand() string {
+	args := []string{c.Name.KeyOperator(), "'" + c.LogSecrets() + "'"}
+	for _, ring := range c.Rings {
+		args = append(args, ring.Name)
+	}
+	return extendsPolicy + "\n" + wrapScript(fmt.Sprintf("extends_policy %s ||\n"+
+		"echo Skipped %s.hcl. Operators need its rules to revoke keys, so add any that the policy lacks. >&2", strings.Join(args, " "), args[0]))
+}
