@@ -94,7 +94,7 @@ func (r *report) guards(c *Config, policyFiles []string) {
 	r.script("\n# Find out whether a deployment with this name has run, or has credentials.")
 	r.script("issuer_policy= has_run=false rebind=\n" +
 		"if found policy read " + c.Name.Issuer() + "; then\nissuer_policy=$out\n" +
-		"if found read " + c.logHead() + "; then has_run=true; fi\nfi\nin_use=$has_run")
+		"if found read " + c.logHead() + "; then\nhas_run=true\nfi\nfi\nin_use=$has_run")
 	for _, id := range c.appRoles() {
 		r.script(fmt.Sprintf("new_%[1]s=true\nif has_secret_ids %[2]s; then\nnew_%[1]s=false in_use=true\nfi", id.Name, id.Login.Role(id.Policy)))
 	}
