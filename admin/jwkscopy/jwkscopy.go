@@ -26,6 +26,8 @@ import (
 // Documents holds the contents of a mirror.
 type Documents struct {
 	Issuer string
+	// Mirror reports that [Read] found a mirror's discovery document instead of a replica's.
+	Mirror bool
 	// Standard and Complete are the keys in [vaultkeys.StandardJWKS] and
 	// [vaultkeys.CompleteJWKS]. They must come from [Keys].
 	Standard, Complete []signer.Key
@@ -37,7 +39,7 @@ type Documents struct {
 // Read loads the documents by calling the given function. If the complete JWKS cannot be read,
 // the standard JWKS takes its place, so that a revoked key still leaves the mirror.
 func Read(readFile func(name string) ([]byte, error)) (Documents, error) {
-	issuer, discoveryErr := readIssuer(readFile)
+	found, discoveryErr := readDiscovery(readFile)
 	standard, standardErr := readKeys(readFile, vaultkeys.StandardJWKS)
 	if err := errors.Join(discoveryErr, standardErr); err != nil {
 		return Documents{}, err
@@ -50,7 +52,13 @@ func Read(readFile func(name string) ([]byte, error)) (Documents, error) {
 	if err != nil {
 		complete = standard
 	}
-	return Documents{Issuer: issuer, Standard: standard, Complete: complete, CompleteErr: err}, nil
+	return Documents{
+		Issuer:      found.Issuer,
+		Mirror:      found.TokenEndpoint == "",
+		Standard:    standard,
+		Complete:    complete,
+		CompleteErr: err,
+	}, nil
 }
 
 func readKeys(readFile func(name string) ([]byte, error), name string) ([]signer.Key, error) {
@@ -76,10 +84,15 @@ func HasKID(keys []signer.Key, kid string) bool {
 	return slices.ContainsFunc(keys, func(k signer.Key) bool { return k.KID == kid })
 }
 
-func readIssuer(readFile func(name string) ([]byte, error)) (string, error) {
-	var discovery struct{ Issuer string }
-	err := decodeFile(readFile, "openid-configuration", &discovery)
-	return discovery.Issuer, err
+// metadata holds the members that are read from a discovery document.
+type metadata struct {
+	Issuer        string `json:"issuer"`
+	TokenEndpoint string `json:"token_endpoint"`
+}
+
+func readDiscovery(readFile func(name string) ([]byte, error)) (m metadata, err error) {
+	err = decodeFile(readFile, "openid-configuration", &m)
+	return m, err
 }
 
 func decodeFile(readFile func(name string) ([]byte, error), name string, document any) error {
@@ -153,8 +166,9 @@ func Write(dir string, d Documents) (previous Documents, kept []signer.Key, err 
 // readMirror returns the documents in dir, which must be new or belong to the given issuer.
 func readMirror(dir, issuer string) (previous Documents, err error) {
 	readFile := func(name string) ([]byte, error) { return regularfile.Read(filepath.Join(dir, name), 1<<20) }
-	var discoveryErr, setErr error
-	previous.Issuer, discoveryErr = readIssuer(readFile)
+	found, discoveryErr := readDiscovery(readFile)
+	previous.Issuer = found.Issuer
+	var setErr error
 	// A missing or corrupt JWKS is no obstacle, because it is about to be replaced.
 	previous.Standard, setErr = readKeys(readFile, vaultkeys.StandardJWKS)
 	if complete, err := readKeys(readFile, vaultkeys.CompleteJWKS); err == nil {
@@ -197,8 +211,8 @@ func writeFiles(dir string, d Documents) error {
 }
 
 // discoveryDocument returns a document with the members that OpenID Connect Discovery
-// section 3 requires. It omits the endpoints, because cloud providers do not need them. The
-// keys must be sorted by algorithm.
+// section 3 requires. It omits the endpoints, because cloud providers do not need them, and
+// [Read] recognizes a mirror by that. The keys must be sorted by algorithm.
 func discoveryDocument(issuer string, keys []signer.Key) ([]byte, error) {
 	algorithms := []signer.Algorithm{} // encodes as [], not null
 	for _, k := range keys {

@@ -1,4 +1,4 @@
-// Package replicas compares the clients that the running replicas report with this host's clients
+// Package replicas compares the clients and keys that the running replicas report with this host's
 // files, for the commands that confirm a change.
 package replicas
 
@@ -133,10 +133,16 @@ const (
 
 // Await compares until the replicas agree or patience runs out, and returns the last comparison.
 func Await(ctx context.Context, source Source, files Files, patience time.Duration) (*Comparison, error) {
-	deadline := time.Now().Add(patience)
+	return poll(ctx, source, files, func(c *Comparison, waited time.Duration) bool { return c.Agreed() || waited >= patience })
+}
+
+// poll compares until done returns true, and returns the last comparison.
+func poll(ctx context.Context, source Source, files Files, done func(c *Comparison, waited time.Duration) bool) (*Comparison, error) {
+	start := time.Now()
 	for {
+		waited := time.Since(start) // before the read, so that a stall cannot make old reports the last
 		c, err := Compare(ctx, source, files)
-		if err != nil || c.Agreed() || !time.Now().Before(deadline) {
+		if err != nil || done(c, waited) {
 			return c, err
 		}
 		if !wait.Sleep(ctx, pollInterval) {

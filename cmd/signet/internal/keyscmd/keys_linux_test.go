@@ -55,6 +55,7 @@ func TestPipedDryRunPrintsOnlyThePlan(t *testing.T) {
 
 func TestConfirmationNamesBothNamespaces(t *testing.T) {
 	f, _ := newNamespaceFixture(t)
+	f.Redis.HSet("signet:kids:es", "1", f.kids(t)["es"][1]) // the replicas use prod's key
 	for question, args := range map[string][]string{"Apply this plan?": {"keys", "rotate"}, "This cannot be undone.": {"keys", "revoke", "--all"}} {
 		output := signet.RunOnTerminal(t, 200, "no\n", clitest.ExitFailed, append(args, "--config", f.Config)...)
 		clitest.WantContains(t, strings.Join(strings.Fields(output), " "), bothNamespaces+". "+question)

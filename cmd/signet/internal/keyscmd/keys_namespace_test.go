@@ -38,15 +38,8 @@ func newNamespaceFixture(t *testing.T) (f *keysFixture, stagingKID string) {
 
 func TestKeysInDifferentNamespace(t *testing.T) {
 	f, stagingKID := newNamespaceFixture(t)
-	for _, args := range [][]string{{"rotate"}, {"revoke", "--all"}, {"revoke", "--version", "1"}} {
-		stdout, stderr := f.runKeys(t, clitest.ExitOK, append(args, "--yes"), "unset VAULT_NAMESPACE")
-		if strings.Count(stdout, bothNamespaces) != 2 || strings.Contains(stdout+stderr, stagingKID) {
-			t.Errorf("%q: want both namespaces in the plan and the result, and no mention of staging's key:\n%s%s", args, stdout, stderr)
-		}
-	}
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--all", "--yes"}, bothNamespaces, "unset VAULT_NAMESPACE")
 	f.wantRevoked(t, stagingKID, false)
-	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--version", "1"}, "were already gone")
-	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--kid", stagingKID}, "  VAULT_NAMESPACE= signet keys revoke")
 
 	t.Setenv("VAULT_NAMESPACE", "/staging/")
 	if stdout, stderr := f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--all"}); strings.Contains(stdout+stderr, "namespace") {

@@ -76,7 +76,9 @@ func (k *keysSession) closeOtherSites() {
 	k.otherSites = nil
 }
 
-// warnIfRedisUnused checks this site, and the other sites whose revocation lists were updated.
-func (k *keysSession) warnIfRedisUnused() {
-	cli.WarnIfRedisUnused(k.cmd, append([]cli.Site{{Config: k.cfg, Redis: k.redis}}, k.otherSites...)...)
+// sites returns this site, and the other sites whose revocation lists were updated.
+func (k *keysSession) sites() []cli.Site {
+	return append([]cli.Site{{Config: k.cfg, Redis: k.redis}}, k.otherSites...)
 }
+
+func (k *keysSession) warnIfRedisUnused() { cli.WarnIfRedisUnused(k.cmd, k.sites()...) }

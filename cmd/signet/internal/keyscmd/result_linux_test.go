@@ -83,6 +83,7 @@ JWK
 
 Ring es: the revoked versions have been deleted from Vault. Version 2 is now the
 signing version.
+note: waiting for the replicas to drop the keys
 Remaining exposure:
   replicas                              up to 10s
   verifiers that cache the JWKS         up to 1h5m10s

@@ -15,6 +15,10 @@ import (
 
 // logKIDs writes kids to the revocation log.
 func (k *keysSession) logKIDs(ctx context.Context, kids []string) error {
+	if k.unconfirmed {
+		return fmt.Errorf("the revocation log was not written: %w", cli.ErrUnconfirmedVault)
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
 	defer cancel()
 	if err := k.log.Log.AppendKIDs(ctx, kids); err != nil {

@@ -198,6 +198,8 @@ func TestRevokeAllLogsItsTime(t *testing.T) {
 func TestRevokeAllInAnotherVaultLeavesConfiguredDeploymentAlone(t *testing.T) {
 	d := clitest.NewDeployment(t)
 	other, address := clitest.FakeTransit(t)
+	other.CreateKey("es", "ecdsa-p256")
+	(&clitest.Deployment{Vault: other, Redis: d.Redis}).RecordKID(t)
 	t.Setenv("UNSET", "host")
 	t.Setenv("VAULT_ADDR", address)
 
@@ -207,5 +209,5 @@ func TestRevokeAllInAnotherVaultLeavesConfiguredDeploymentAlone(t *testing.T) {
 	_, selected := readLog(t, other)
 	expect.Equal(t, "the time in the configured Vault", configured.LogoutAll(), 0)
 	expect.Equal(t, "the selected Vault has the time", selected.LogoutAll() > 0, true)
-	expect.Equal(t, "keys in Redis", len(d.Redis.Keys()), 0)
+	expect.Equal(t, "keys in Redis", d.Redis.Keys(), []string{"signet:kids:es"})
 }

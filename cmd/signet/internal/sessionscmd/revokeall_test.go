@@ -10,6 +10,7 @@ import (
 
 	"signet/audit"
 	"signet/cmd/signet/internal/clitest"
+	"signet/redisstate"
 	"signet/testutil"
 	"signet/testutil/expect"
 	"signet/vaultkeys/transit"
@@ -202,6 +203,49 @@ func TestRevokeAllFailsBeforeItReachesVault(t *testing.T) {
 	}
 }
 
+func TestRevokeAllStopsAtAnotherDeploymentsVault(t *testing.T) {
+	d := clitest.NewDeployment(t)
+	d.RecordKID(t)
+	staging, address := clitest.FakeTransit(t)
+	staging.CreateKey("es", "ecdsa-p256")
+	t.Setenv("VAULT_ADDR", address)
+
+	for _, flag := range []string{"--dry-run", "--yes"} {
+		_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, flag)
+		clitest.WantContains(t, stderr, "shares no key", "unset VAULT_ADDR")
+	}
+
+	wantVersions(t, staging, "signet-refresh", 1, 1)
+}
+
+func TestRevokeAllComparesMACKeyWithReplicas(t *testing.T) {
+	for name, c := range map[string]struct {
+		macKey, redisError, want string
+		code                     int
+	}{
+		"same key":    {macKey: "signet-refresh", code: clitest.ExitOK},
+		"renamed key": {macKey: "signet-refresh-2", want: "replicas use signet-refresh-2 (at app1)", code: clitest.ExitFailed},
+		"no Redis":    {redisError: "ERR unavailable", want: "warning: cannot confirm that the replicas use", code: clitest.ExitOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := clitest.NewDeployment(t)
+			report := clitest.NewReporter(t, d.Redis)
+
+			for _, flag := range []string{"--dry-run", "--yes"} {
+				d.Redis.SetError("")
+				report(redisstate.Report{Name: "app1", MACKey: c.macKey})
+				d.Redis.SetError(c.redisError)
+
+				stdout, stderr := signet.Run(t, c.code, "sessions", "revoke-all", "--config", d.Config, flag)
+
+				clitest.WantContains(t, stderr, c.want)
+				expect.Equal(t, "reports success", strings.Contains(stdout, "are logged out"), flag == "--yes" && c.code == clitest.ExitOK)
+			}
+			wantVersions(t, d.Vault, "signet-refresh", 2, 2)
+		})
+	}
+}
+
 func TestRevokeAllUsageErrors(t *testing.T) {
 	d := clitest.NewDeployment(t)
 	for flags, want := range map[string]string{"--yes --config other.yaml": "specify --config once", "": "use --yes"} {
@@ -225,6 +269,7 @@ func TestRevokeAllFailsBehindTwoRedirects(t *testing.T) {
 				d.Vault.ServeHTTP(w, r)
 			}))
 			t.Cleanup(standby.Close)
+			d.RecordKID(t)
 			t.Setenv("VAULT_ADDR", standby.URL)
 			_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, "--yes")
 			clitest.WantContains(t, stderr, "users may still be logged in", "run the command again")
