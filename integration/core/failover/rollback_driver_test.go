@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -300,7 +301,11 @@ func (r *rollbacks) finish(t *testing.T) {
 	revoke := func(name string, targets []*target, afterRestore func(), args ...string) {
 		t.Helper()
 		r.checkpoint(t)
-		harness.Command{VaultToken: r.Vault.RootToken}.Run(t, append(args, "--yes", "--config", r.Config(0))...).Want(t, 0)
+		result := harness.Command{VaultToken: r.Vault.RootToken}.Run(t, append(args, "--yes", "--config", r.Config(0))...)
+		// The reports of killed replicas still have the key. awaitRevoked checks the running ones.
+		if !strings.Contains(result.Stderr, "the revocation is stored, but these replicas have not dropped the keys") {
+			result.Want(t, 0)
+		}
 		r.acknowledged++
 		r.revoked = targets
 		for _, x := range targets {

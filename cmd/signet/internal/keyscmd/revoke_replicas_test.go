@@ -25,7 +25,7 @@ func TestRevokeNamesReplicasThatKeepTheKey(t *testing.T) {
 	f.wantRevoked(t, kid, true)
 
 	reportBerlin(redisstate.Report{Name: "berlin", Rings: map[string][]string{"es": {}}})
-	f.runKeys(t, clitest.ExitOK, args, "none: paris, berlin")
+	f.runKeys(t, clitest.ExitOK, args, "have dropped the keys: paris, berlin")
 }
 
 func TestRevokeFailsIfConfigurationLacksAKey(t *testing.T) {
