@@ -120,13 +120,14 @@ func (s *Signet) WithoutRetries() *Signet {
 }
 
 // Send sends a request and validates the request and response against docs/openapi.yaml. If
-// Options.RetryOn503 is set, it retries up to nine times after a 503.
+// Options.RetryOn503 is set, it retries after a 503 for 15 seconds. That outlasts the 503s with
+// which a replica guards sessions after a busy machine has paused it.
 func (s *Signet) Send(req *http.Request) (Response, error) {
 	resp, err := s.sendOnce(req)
 	if !s.retryOn503 {
 		return resp, err
 	}
-	const maxRetries = 9
+	const maxRetries = 30
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
 	for range maxRetries {
