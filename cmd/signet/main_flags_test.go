@@ -14,7 +14,7 @@ func TestInvalidDurationNamesRemedy(t *testing.T) {
 		"client new --ttl 1.5d":       "use a number and a unit",
 		"audit check --wait 999999d":  "use a number and a unit",
 		"audit reconcile --margin 10": "use a number and a unit",
-		"vault init --wait=":          `--wait: "" is not a duration`,
+		"vault init --wait=x":         `--wait: "x" is not a duration`,
 
 		// Flags of other types keep their own errors.
 		"client add a --expires 3m": "minutes or months",

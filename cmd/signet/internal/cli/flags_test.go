@@ -8,26 +8,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func TestCheckSelectors(t *testing.T) {
-	for arg, want := range map[string]string{
-		"--ring=":     "--ring is empty: give it a value or omit it",
-		"--file=":     "--file is empty: give it a value",
-		"--version=0": "--version is 0, but key versions start at 1: give it a version number or omit it",
-	} {
-		cmd := &cobra.Command{}
-		cmd.Flags().String("ring", "", "")
-		cmd.Flags().String("file", "", "")
-		cmd.Flags().Int("version", 0, "")
-		RequireFlags(cmd, "file")
-		if err := cmd.ParseFlags([]string{arg}); err != nil {
-			t.Fatal(err)
-		}
-		if err := CheckSelectors(cmd, nil); err == nil || err.Error() != "usage error: "+want {
-			t.Errorf("%s: got %v, want the usage error %q", arg, err, want)
-		}
-	}
-}
-
 func TestFlagDoesNotSwallowAnotherFlag(t *testing.T) {
 	for line, wantRun := range map[string]bool{
 		"revoke --kid --dry-run":           false,
@@ -67,37 +47,62 @@ func TestFlagDoesNotSwallowAnotherFlag(t *testing.T) {
 	}
 }
 
-func TestRevocationWarnsAboutIgnoredValues(t *testing.T) {
+func TestEmptyOrSecondValueIsUsageError(t *testing.T) {
+	const several = " has several values, but takes only one"
 	for line, want := range map[string]string{
-		"revoke --ring a --ring=b":          "--ring",
-		"revoke --ring a --ring b --ring a": "--ring",
-		"revoke -r a -rb":                   "--ring",
-		"--config a revoke --config b":      "--config",
-		"revoke --ring a --ring a":          "",
-		"revoke --kid a --kid b":            "",
-		"revoke --reason a --reason b":      "",
-		"revoke --yes=false --yes":          "",
-		"revoke --ring a -- --ring b":       "",
-		"list --config a --config b":        "",
+		"revoke --ring=":          "--ring is empty: give it a value or omit it",
+		"revoke --ring a --ring=": "--ring is empty: give it a value or omit it",
+		"revoke --file=":          "--file is empty: give it a value",
+		"--config= revoke":        "--config is empty: give it a value or omit it",
+		"revoke --log a --log=":   "--log is empty: give it a value or omit it",
+		"revoke --kid a --kid=":   "--kid is empty: give it a value or omit it",
+		"revoke --kid a,,b":       "--kid has an empty item: check for an empty shell variable",
+		"revoke --kid a,":         "--kid has an empty item: check for an empty shell variable",
+		"revoke --version 0":      "--version is 0, but key versions start at 1: give it a version number or omit it",
+		"revoke --version 00":     "--version is 0, but key versions start at 1: give it a version number or omit it",
+
+		"revoke --ring a --ring=b":          "--ring" + several,
+		"revoke --ring a --ring b --ring a": "--ring" + several,
+		"revoke -r a -rb":                   "--ring" + several,
+		"--config a revoke --config b":      "--config" + several,
+		"revoke --dry-run --dry-run=false":  "--dry-run" + several,
+
+		"revoke --ring a --ring a":   "",
+		"revoke --yes --yes=true":    "",
+		"revoke --kid a --kid b,c":   "",
+		"revoke --log a,,b --log c":  "", // a file name, not a list
+		"revoke --limit 0":           "",
+		"revoke --ring a -- --ring=": "",
+		"__complete revoke --ring=":  "",
 	} {
 		t.Run(line, func(t *testing.T) {
-			cmd := &cobra.Command{Use: "revoke", Args: cobra.ArbitraryArgs, RunE: func(*cobra.Command, []string) error { return nil }}
+			ran := false
+			cmd := &cobra.Command{Use: "revoke", Args: cobra.ArbitraryArgs, RunE: func(*cobra.Command, []string) error { ran = true; return nil }}
 			new(PlanOptions).AddFlags(cmd)
-			cmd.Flags().StringP("ring", "r", "", "")
-			cmd.Flags().String("reason", "", "")
-			kids := cmd.Flags().StringSlice("kid", nil, "")
-			root := NewRoot("dev", cmd, &cobra.Command{Use: "list", RunE: cmd.RunE})
-			root.PersistentFlags().String("config", "", "")
-			if want != "" {
-				want = "warning: only the last " + want + " is used; run the command again for each of the others\n"
+			flags := cmd.Flags()
+			flags.StringP("ring", "r", "", "")
+			flags.StringSlice("kid", nil, "")
+			flags.StringArray("log", nil, "")
+			flags.Int("version", 0, "")
+			flags.Int("limit", 10, "")
+			if strings.Contains(line, "--file") {
+				flags.String("file", "", "")
+				RequireFlags(cmd, "file")
 			}
+			root := NewRoot("dev", cmd)
+			root.PersistentFlags().String("config", "", "")
 
 			var stderr strings.Builder
-			if code := Run(t.Context(), root, strings.Fields(line), io.Discard, &stderr); code != exitOK || stderr.String() != want {
-				t.Errorf("got exit code %d and %q, want 0 and %q", code, &stderr, want)
+			code := Run(t.Context(), root, strings.Fields(line), io.Discard, &stderr)
+
+			if want == "" {
+				if code != exitOK {
+					t.Errorf("got exit code %d and %q, want 0", code, &stderr)
+				}
+				return
 			}
-			if len(*kids) != strings.Count(line, "--kid") {
-				t.Errorf("got the kids %q, want each once", *kids)
+			if want = "signet: usage error: " + want + "\n"; ran || code != exitUsage || stderr.String() != want {
+				t.Errorf("got ran = %t, exit code %d and %q; want only the usage error %q", ran, code, &stderr, want)
 			}
 		})
 	}

@@ -81,7 +81,7 @@ func TestNewClientWithoutSecret(t *testing.T) {
 		"none.pem":                   {"--certificate", "{ca_cert: none.pem, dns: a.example.com}"},
 		"exactly one of uri and dns": {"--certificate", "{ca_cert: ca.pem}"},
 		"requires certificates":      {"--certificate-bound"},
-		"assertions":                 {"--assertion", ""},
+		"assertions":                 {"--assertion", " "},
 	} {
 		_, stderr := create(clitest.ExitUsage, append(flags, "--id", "invalid")...)
 		clitest.WantContains(t, stderr, want)
@@ -103,7 +103,7 @@ func TestNewClientErrorsIncludeRemedy(t *testing.T) {
 		{"--id demo", clitest.ExitFailed, "client demo already exists at " + file},
 		{"--id a --assertion ci", clitest.ExitUsage, "got a string; use a mapping such as '{issuer: ci, subject: deploy}'"},
 		{"--id a --users okta", clitest.ExitUsage, "got a string; use a mapping such as '{issuer: okta, audience: 0oa1}'"},
-		{"--id a --certificate=", clitest.ExitUsage, "certificates: is empty; use a mapping such as '{ca_cert: "},
+		{"--id a --certificate ca.pem", clitest.ExitUsage, "got a string; use a mapping such as '{ca_cert: "},
 	} {
 		_, stderr := signet.Run(t, c.code, append([]string{"client", "new", "--file", file}, strings.Fields(c.flags)...)...)
 		clitest.WantContains(t, stderr, c.want)

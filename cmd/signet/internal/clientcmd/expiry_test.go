@@ -95,7 +95,7 @@ func TestSecretWithExpiryFails(t *testing.T) {
 		"orders --drop-old":                 {clitest.ExitFailed, "would keep only its newest secret, which expired"},
 		"orders --drop-old --expires 1d":    {clitest.ExitUsage, "cannot be combined"},
 		"orders --drop-old --expire-old 1d": {clitest.ExitUsage, "cannot be combined"},
-		"orders --expires=":                 {clitest.ExitUsage, "such as 90d"},
+		"orders --expires=x":                {clitest.ExitUsage, "such as 90d"},
 		"orders --expire-old 0d":            {clitest.ExitUsage, "in the future"},
 		"orders --id orders":                {clitest.ExitUsage, "not both"},
 		"twice":                             {clitest.ExitUsage, "choose one with --file"},

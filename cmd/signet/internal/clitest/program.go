@@ -5,6 +5,8 @@ import (
 	"context"
 	"io"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -61,4 +63,17 @@ func (p Program) Main(m *testing.M) {
 		os.Exit(p.Exec(cli.SignalContext(), os.Args[1:], os.Stdout, os.Stderr))
 	}
 	m.Run()
+}
+
+// WithDefaults appends each default, such as "--by=Ann", unless args has that flag. A test
+// cannot override a flag by repeating it, because that is a usage error.
+func WithDefaults(args []string, defaults ...string) []string {
+	args = slices.Clone(args)
+	for _, flag := range defaults {
+		name, _, _ := strings.Cut(flag, "=")
+		if !slices.ContainsFunc(args, func(arg string) bool { return arg == name || strings.HasPrefix(arg, name+"=") }) {
+			args = append(args, flag)
+		}
+	}
+	return args
 }

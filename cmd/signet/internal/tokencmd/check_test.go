@@ -380,7 +380,7 @@ func TestCheckUsageErrors(t *testing.T) {
 		"Bearer eyJhidden":                   "give one file",
 		"sgr_hidden":                         "give one file",
 		"eyJ" + strings.Repeat("hidden", 99): "give one file",
-		"- --issuer=":                        "--issuer must be",
+		"- --issuer=x":                       "--issuer must be",
 		"- --url 8080":                       "--url must be",
 		"- --audience=":                      "--audience is empty",
 		"- --scope=":                         "--scope is empty",
