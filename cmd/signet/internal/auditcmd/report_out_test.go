@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -8,23 +9,39 @@ import (
 	"signet/testutil"
 )
 
-func TestReportWarnsAboutExtension(t *testing.T) {
+func TestReportFormatFollowsName(t *testing.T) {
 	newAuditFixture(t, unhashedLog).writeLogs()
-	for flags, c := range map[string]struct{ warning, start string }{
-		"report.csv":               {"report.csv will contain HTML, the default format; for CSV, add --format csv", "<!DOCTYPE"},
-		"report.JSON":              {"add --format json", "<!DOCTYPE"},
-		"report.pdf":               {"report.pdf will contain HTML, the default format; for a PDF, name the file .html and print the page", "<!DOCTYPE"},
-		"report.html":              {"", "<!DOCTYPE"},
-		"report.csv --format html": {"", "<!DOCTYPE"},
-		"report.csv --format csv":  {"", "period,"},
+	const command = "audit report --records records* --vault-log=audit.log --out "
+	for flags, start := range map[string]string{
+		"report.csv":             "period,",
+		"report.JSON":            "{",
+		"report.html":            "<!DOCTYPE",
+		"report.2026-11":         "<!DOCTYPE",
+		"page.csv --format html": "<!DOCTYPE",
+		"table.txt --format csv": "period,",
 	} {
-		args := strings.Fields("audit report --records records* --vault-log=audit.log --out " + flags)
-		_, stderr := signet.Run(t, clitest.ExitOK, args...)
-		if strings.Contains(stderr, "warning:") != (c.warning != "") || !strings.Contains(stderr, c.warning) {
-			t.Errorf("%s: got stderr %q, want the warning %q", flags, stderr, c.warning)
-		}
-		if got := string(testutil.ReadFile(t, args[6])); !strings.HasPrefix(got, c.start) {
-			t.Errorf("%s: got %.20q, want %q", flags, got, c.start)
+		args := strings.Fields(command + flags)
+		signet.Run(t, clitest.ExitOK, args...)
+		if got := string(testutil.ReadFile(t, args[6])); !strings.HasPrefix(got, start) {
+			t.Errorf("%s: got %.20q, want %q", flags, got, start)
 		}
 	}
+
+	_, stderr := signet.Run(t, clitest.ExitUsage, strings.Fields(command+"report.pdf")...)
+	clitest.WantContains(t, stderr, "name the file .html")
+}
+
+func TestReportOutFollowsLink(t *testing.T) {
+	newAuditFixture(t, unhashedLog).writeLogs()
+	for link, target := range map[string]string{"latest.csv": "november.csv", "log.csv": "audit.log"} {
+		if err := os.Symlink(target, link); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const command = "audit report --records records* --vault-log=audit.log --format csv --out "
+
+	signet.Run(t, clitest.ExitUsage, strings.Fields(command+"log.csv")...)
+	signet.Run(t, clitest.ExitOK, strings.Fields(command+"latest.csv")...)
+
+	clitest.WantContains(t, string(testutil.ReadFile(t, "november.csv")), "period,")
 }

@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"errors"
+	"io/fs"
 	"log/slog"
 	"os"
 
 	"signet/clients"
 	"signet/config"
+	"signet/internal/regularfile"
 	"signet/server/connect"
 )
 
@@ -42,4 +45,18 @@ func IsSameFile(a, b string) bool {
 	}
 	second, err := os.Stat(b)
 	return err == nil && os.SameFile(first, second)
+}
+
+// OutputPath returns the file to pass to [regularfile.Rewrite] for an --out flag, which is the
+// target if path is a symbolic link.
+func OutputPath(path string) (string, error) {
+	// Stat also fails for a link that the kernel forbids following, such as another user's in /tmp.
+	info, err := os.Stat(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	if err == nil && !info.Mode().IsRegular() { // /dev/stdout may lead to a pipe, which has no path
+		return path, nil
+	}
+	return regularfile.FollowLinks(path), nil
 }

@@ -82,7 +82,7 @@ func (r *tokenRequest) presentCertificate(client *http.Client) error {
 // mutualTLSBase returns the base URL of Signet's mutual TLS listener, which it reads from
 // the authorization server metadata (RFC 8705 section 5).
 func (r *tokenRequest) mutualTLSBase(ctx context.Context, client *http.Client) (string, error) {
-	address := strings.TrimRight(r.issuer, "/") + "/.well-known/openid-configuration"
+	address := r.base() + "/.well-known/openid-configuration"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return "", err
@@ -102,7 +102,7 @@ func (r *tokenRequest) mutualTLSBase(ctx context.Context, client *http.Client) (
 		} `json:"mtls_endpoint_aliases"`
 	}
 	if status != http.StatusOK || json.Unmarshal(body, &metadata) != nil {
-		return "", fmt.Errorf("%s returned %d without valid metadata: --issuer must be Signet's own URL", address, status)
+		return "", fmt.Errorf("%s returned %d without valid metadata: %s must be Signet's own URL", address, status, r.baseFlag())
 	}
 
 	base, ok := strings.CutSuffix(metadata.Aliases.Token, tokenPath)

@@ -3,6 +3,7 @@ package tokencmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"time"
@@ -20,6 +21,12 @@ import (
 // other error may mean that the command line is wrong. After that, every error is retried,
 // because an operator may fix the cause.
 func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
+	// Follow a link only once, so that whoever reads the token cannot later direct it to another file.
+	out, err := cli.OutputPath(out)
+	if err != nil {
+		return fmt.Errorf("--out: %w", err)
+	}
+
 	ctx := cmd.Context()
 	written := false
 	failures := 0 // consecutive failures

@@ -67,7 +67,10 @@ func TestTokenWithCertificate(t *testing.T) {
 	} {
 		issuer := httptest.NewServer(clitest.Respond(http.StatusOK, c.metadata))
 		t.Cleanup(issuer.Close)
-		args := append([]string{"token", "--issuer", issuer.URL, "--ca-cert", dir + "/ca"}, strings.Fields(strings.ReplaceAll(c.flags, "DIR", dir))...)
+		args := append([]string{"token", "--issuer", issuer.URL}, strings.Fields(strings.ReplaceAll(c.flags, "DIR", dir))...)
+		if !strings.Contains(c.flags, "--ca-cert") {
+			args = append(args, "--ca-cert", dir+"/ca")
+		}
 		stdout, stderr := signet.Run(t, c.code, args...)
 		clitest.WantContains(t, stdout+stderr, c.want)
 	}

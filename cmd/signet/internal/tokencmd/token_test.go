@@ -153,12 +153,12 @@ func TestTokenErrors(t *testing.T) {
 		code          int
 		wantError     string
 	}{
-		"no issuer":                {"", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
+		"no issuer":                {"", secretFlags, clitest.ExitUsage, "--issuer is empty"},
 		"issuer with a query":      {unreachable + "/?a=b", secretFlags, clitest.ExitUsage, "--issuer must be Signet's issuer URL"},
 		"secret without client":    {unreachable, "--client-secret-file " + dir + "/secret", clitest.ExitUsage, "requires --client"},
 		"secret and assertion":     {unreachable, secretFlags + " " + assertionFlags, clitest.ExitUsage, "cannot be combined with --assertion-file"},
 		"--out is the secret file": {unreachable, secretFlags + " --out " + dir + "/secret", clitest.ExitUsage, "the token would overwrite it"},
-		"empty profile":            {unreachable, secretFlags + " --jwt=", clitest.ExitUsage, "--jwt is empty: specify a profile from jwts"},
+		"empty profile":            {unreachable, secretFlags + " --jwt=", clitest.ExitUsage, "--jwt is empty"},
 
 		"missing assertion file":       {unreachable, "--assertion-file /nowhere/token", clitest.ExitFailed, "/nowhere/token: no such file or directory\n"},
 		"empty assertion":              {unreachable, "--assertion-file " + dir + "/empty", clitest.ExitFailed, "reading the assertion: file " + dir + "/empty is empty\n"},
@@ -395,5 +395,19 @@ func TestSidecar(t *testing.T) {
 	}
 	if !cmd.Flags().Changed("out") {
 		t.Errorf("%q does not set --out", line)
+	}
+}
+
+func TestTokenSendsCredentialOverHTTPOnlyIfAsked(t *testing.T) {
+	t.Parallel()
+	address := newTokenEndpoint(t, clitest.Respond(200, `{"access_token":"abc","expires_in":1}`))
+
+	// The secret's file is missing, so that not even a faulty command contacts the host.
+	_, stderr := signet.Run(t, clitest.ExitUsage, "token", "--issuer", "http://tokens.example.com", "--client", "a", "--client-secret-file", "missing")
+	clitest.WantContains(t, stderr, "unencrypted", "--url")
+
+	stdout, _ := signet.Run(t, clitest.ExitOK, "token", "--issuer", "https://tokens.example.com", "--url", address, "--assertion-file", testutil.TempFile(t, "jwt", podToken))
+	if stdout != "abc\n" {
+		t.Errorf("got %q, want the token from --url", stdout)
 	}
 }
