@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"signet/internal/envvar"
+	"signet/internal/finding"
 	"signet/internal/strictyaml"
 )
 
@@ -22,8 +24,7 @@ func Loopback(host string) bool {
 func (l *loader) listen(m *strictyaml.Map) Listen {
 	m.RejectNull("tls", "aead_only")
 	listen := Listen{
-		Address: address(m, DefaultListenAddress),
-		Drain:   m.Duration("drain", strictyaml.DurationRange{Default: DefaultDrain, Max: 5 * time.Minute}),
+		Drain: m.Duration("drain", strictyaml.DurationRange{Default: DefaultDrain, Max: 5 * time.Minute}),
 		// A proxy in front of Signet must close idle connections before Signet does.
 		// Otherwise the proxy could reuse a connection that Signet is closing, and then
 		// return a 502. The default exceeds the 60-second timeout of many proxies.
@@ -36,14 +37,44 @@ func (l *loader) listen(m *strictyaml.Map) Listen {
 	listen.TLS.Cert, listen.TLS.Key = l.certificate(tls)
 	listen.MTLS = l.mtls(m.Map("mtls"), listen.TLS)
 
+	// Plain HTTP carries secrets, so other hosts can reach it only if the operator says so. In a
+	// container, the operator says so by publishing the port.
+	defaultAddress := DefaultListenAddress
+	if listen.TLS.Cert != "" || envvar.Container.Get() == "true" {
+		defaultAddress = WildcardListenAddress
+	}
+	listen.Address = address(m, defaultAddress)
+	loopbackByDefault := !m.Has("address") && defaultAddress == DefaultListenAddress
+
 	for _, text := range m.Strings("trusted_proxies") {
 		network, err := parseNetwork(text.Value)
 		if err != nil {
 			l.doc.Reject(text.At, strictyaml.Quote(text.Value)+" is not an IP address or CIDR range", "use a value such as 10.0.0.7 or 10.0.0.0/8")
 		}
+		if loopbackByDefault && !loopbackNetwork(network) {
+			l.cfg.remoteProxies = append(l.cfg.remoteProxies, text.At.Finding(finding.Fail,
+				strictyaml.Quote(text.Value)+" cannot connect, because Signet listens only on "+DefaultListenAddress+" without listen.tls or listen.address",
+				"set `address: \""+WildcardListenAddress+"\"` under listen and let only the proxies reach that port, or `address: \""+DefaultListenAddress+"\"` if they connect through a proxy on this host"))
+		}
 		listen.TrustedProxies = append(listen.TrustedProxies, network)
 	}
 	return listen
+}
+
+// CheckProxies returns a [*strictyaml.Error] if a trusted proxy cannot reach the default listener.
+// [Load] accepts such a file, because commands that do not listen must work in an emergency,
+// also with a copy of a container's file.
+func (c *Config) CheckProxies() error { return strictyaml.NewError(c.path, c.remoteProxies) }
+
+// loopbackNetwork reports whether network has only loopback addresses.
+func loopbackNetwork(network netip.Prefix) bool { return network.Masked().Addr().IsLoopback() }
+
+// sameListener reports whether two addresses name the same port of the same interface. Each
+// listener with port 0 gets its own ephemeral port.
+func sameListener(a, b string) bool {
+	hostA, portA, _ := net.SplitHostPort(a) // validated by address
+	hostB, portB, _ := net.SplitHostPort(b)
+	return portA == portB && portA != "0" && (hostA == hostB || hostA == "" || hostB == "")
 }
 
 // parseNetwork parses a CIDR range or a single IP address.

@@ -52,8 +52,7 @@ func isHTTPSOrigin(text string) bool {
 func (l *loader) checkMTLSAddress() {
 	c := l.cfg
 	address := c.Listen.MTLS.Address
-	ephemeral := strings.HasSuffix(address, ":0")
-	if (address == c.Listen.Address || address == c.Ops.Address) && !ephemeral {
+	if sameListener(address, c.Listen.Address) || sameListener(address, c.Ops.Address) {
 		l.doc.Root().Map("listen").Map("mtls").Reject("address", strictyaml.Quote(address)+" is another listener's address", "use a different port")
 	}
 }

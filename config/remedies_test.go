@@ -195,8 +195,8 @@ func TestMistypedAlgorithmDoesNotBlameKeySize(t *testing.T) {
 
 func TestSuggestedAddressNamesItsReach(t *testing.T) {
 	t.Parallel()
-	for section, want := range map[string]bool{"listen": true, "ops": false} {
-		got := fmt.Sprint(configViolations(section + ": {address: 127.0.0.1}"))
+	for section, want := range map[string]bool{"listen: {tls: {cert: c, key: k}, ": true, "listen: {": false, "ops: {": false} {
+		got := fmt.Sprint(configViolations(section + "address: 127.0.0.1}"))
 		if strings.Contains(got, "every interface") != want {
 			t.Errorf("%s: got %s, want a mention of every interface: %t", section, got, want)
 		}
