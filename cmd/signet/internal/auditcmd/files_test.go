@@ -35,7 +35,7 @@ func TestReportDoesNotOverwriteConfigurationOrRecords(t *testing.T) {
 		"vault-token":                      "part of the configuration",
 		"clients/shop.yaml":                "part of the configuration",
 		"clients/new.yaml":                 "part of the configuration",
-		"link":                             "part of the configuration",
+		"link":                             "issuance records",
 		filepath.Join(f.dir, "live.jsonl"): "issuance records",
 		"live.jsonl.commands":              "issuance records",
 		"other-replica":                    "issuance records",

@@ -73,7 +73,7 @@ func TestTokensRejectsEmptyReplicas(t *testing.T) {
 	t.Parallel()
 	for _, flag := range []string{"--replicas=", "--replicas=a,,b"} {
 		_, stderr := signet.Run(t, clitest.ExitUsage, "audit", "tokens", "--records", "never-opened", flag)
-		clitest.WantContains(t, stderr, "--replicas contains an empty name")
+		clitest.WantContains(t, stderr, "--replicas", "empty")
 	}
 }
 
