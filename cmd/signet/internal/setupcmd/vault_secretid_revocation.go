@@ -99,13 +99,10 @@ func (v *revocation) count() (n int) {
 
 // print prints what the revocation will do.
 func (v *revocation) print(cmd *cobra.Command) error {
-	first := v.roles[0]
-	foundHost := false
 	for _, s := range v.roles {
 		if len(s.ids) == 0 {
 			continue
 		}
-		foundHost = foundHost || slices.ContainsFunc(s.ids, func(id secretid.Info) bool { return id.Host() == v.host })
 
 		cli.Printf(cmd, "SecretIDs of %s:\n", s.path)
 		t := cli.NewTable(cmd.OutOrStdout())
@@ -128,11 +125,42 @@ func (v *revocation) print(cmd *cobra.Command) error {
 			cli.Sanitize(strings.Join(hosts, ", ")), processes, s.command("new --for HOST"))
 	}
 
-	// Vault keeps no trace of a revoked SecretID, so a repeated command looks like a typo.
-	if v.host != "" && !foundHost {
+	if first := v.roles[0]; v.hostUnmatched() {
 		cli.Warnf(cmd, "%s has no SecretID for host %q; unless it was already revoked, check the name with `%s`", first.path, v.host, first.command("list"))
 	}
 	return cli.OutputError(cmd.OutOrStdout())
+}
+
+// hostUnmatched reports whether --for selected no SecretID.
+func (v *revocation) hostUnmatched() bool {
+	ofHost := func(id secretid.Info) bool { return id.Host() == v.host }
+	return v.host != "" && !slices.ContainsFunc(v.roles, func(s *selection) bool { return slices.ContainsFunc(s.ids, ofHost) })
+}
+
+// checkHost returns an error if --for selected no SecretID. With --keeper, an earlier command may
+// have revoked it, and Vault keeps no trace of that, so only another spelling of a listed host
+// is an error.
+func (v *revocation) checkHost(keeperOnly bool) error {
+	if !v.hostUnmatched() {
+		return nil
+	}
+	first := v.roles[0]
+	if !keeperOnly {
+		return fmt.Errorf("host %q may still log in under another name: see `%s`", v.host, first.command("list"))
+	}
+
+	for _, id := range first.others {
+		if sameHost(id.Host(), v.host) {
+			return fmt.Errorf("%s has no SecretID for host %q, but has one for %q: if that is the host, repeat the command with that name", first.path, v.host, id.Host())
+		}
+	}
+	return nil
+}
+
+// sameHost reports whether two names differ only in case, or in that one adds a domain.
+func sameHost(a, b string) bool {
+	a, b = strings.ToLower(a)+".", strings.ToLower(b)+"."
+	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 }
 
 func (v *revocation) summary() string {

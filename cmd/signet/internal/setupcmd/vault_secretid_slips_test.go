@@ -72,7 +72,7 @@ func TestRevokeLoginsNoticesTheWrongRole(t *testing.T) {
 		"namespace without tokens":     {"ours", none, role, ok, ""},
 		"tokens of a deleted role":     {"ours", oneToken, none, ok, ""},
 		"tokens of an unreadable role": {"ours", oneToken, denied, ok, ""},
-		"unreadable role":              {"ours", none, denied, ok, "warning: the hosts' Vault tokens may still be valid"},
+		"unreadable role":              {"ours", none, denied, failed, "the hosts' Vault tokens may still be valid"},
 		"another RoleID":               {"other", none, role, failed, "RoleID is not that of"},
 		"another RoleID, with tokens":  {"other", oneToken, role, failed, "RoleID is not that of"},
 		"missing role":                 {"", none, none, failed, "does not exist"},
@@ -104,18 +104,21 @@ func TestRevokeLoginsNoticesTheWrongRole(t *testing.T) {
 	}
 }
 
-func TestRevokeLoginsWarnsAboutUnreadableRoleID(t *testing.T) {
+func TestRevokeLoginsFailsWithUnreadableRoleID(t *testing.T) {
 	// A link to itself stands in for a denied permission, which would not stop root.
-	for target, want := range map[string]bool{"role_id": true, "absent": false} {
+	for target, code := range map[string]int{"role_id": clitest.ExitFailed, "absent": clitest.ExitOK} {
 		t.Run(target, func(t *testing.T) {
-			config, _ := tenantVault(t, "", map[string]http.Handler{issuerRolePath + "/role-id": vaultData(`{"role_id":"ours"}`)})
+			config, requested := tenantVault(t, "", map[string]http.Handler{issuerRolePath + "/role-id": vaultData(`{"role_id":"ours"}`)})
 			file := filepath.Join(filepath.Dir(config), "role_id")
 			if err := errors.Join(os.Remove(file), os.Symlink(target, file)); err != nil {
 				t.Fatal(err)
 			}
-			_, stderr := signet.Run(t, clitest.ExitOK, "vault", "secret-id", "revoke", "--logins", "--yes", "--config", config)
-			if strings.Contains(stderr, "RoleID could not be compared") != want {
-				t.Errorf("got %q, want a warning: %t", stderr, want)
+			_, stderr := signet.Run(t, code, "vault", "secret-id", "revoke", "--logins", "--yes", "--config", config)
+			if code != clitest.ExitOK {
+				clitest.WantContains(t, stderr, "RoleID could not be compared")
+			}
+			if !requested("auth/token/accessors") {
+				t.Error("the check prevented the revocation")
 			}
 		})
 	}
@@ -130,14 +133,15 @@ func TestOnlyBare404MeansNoSecretIDs(t *testing.T) {
 	}
 }
 
-func TestRevokeWarnsAboutUnmatchedHost(t *testing.T) {
-	for host, want := range map[string]bool{"app2": false, "App2": true} {
+func TestRevokeFailsForUnmatchedHost(t *testing.T) {
+	for host, code := range map[string]int{"app2": clitest.ExitOK, "ap2": clitest.ExitFailed} {
 		t.Run(host, func(t *testing.T) {
 			config, requested := tenantVault(t, "", map[string]http.Handler{
 				issuerRolePath + "/secret-id":                 vaultData(`{"keys":["a"]}`),
 				issuerRolePath + "/secret-id-accessor/lookup": vaultData(`{"secret_id_accessor":"a","metadata":{"host":"app2"}}`),
 			})
-			_, stderr := signet.Run(t, clitest.ExitOK, "vault", "secret-id", "revoke", "--for", host, "--accessor", "a", "--yes", "--config", config)
+			_, stderr := signet.Run(t, code, "vault", "secret-id", "revoke", "--for", host, "--accessor", "a", "--yes", "--config", config)
+			want := code != clitest.ExitOK
 			if strings.Contains(stderr, "no SecretID for host") != want || !requested(issuerRolePath+"/secret-id-accessor/destroy") {
 				t.Errorf("got %q, want the accessor revoked, and a warning: %t", stderr, want)
 			}
