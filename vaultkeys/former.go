@@ -1,7 +1,7 @@
 package vaultkeys
 
 import (
-	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -49,14 +49,14 @@ func (r *Rings) WithFormer(ownKeys []signer.Key) []signer.Key {
 	return append(keys, remaining...)
 }
 
-// warnAboutFormerKeys logs a warning for each key in keys.former.file that is actually one
-// of Signet's own keys. This happens if the file was downloaded from the former issuer's
-// JWKS URL after that URL had been switched to Signet.
-func (r *Rings) warnAboutFormerKeys(ctx context.Context) {
+// checkFormerKeys returns an error if keys.former.file has one of Signet's own keys, as when it
+// was downloaded after the former issuer's JWKS URL had been switched to Signet. Omitting the key
+// would not do, because Vault does not list retired keys, so the next start would publish it.
+func (r *Rings) checkFormerKeys() error {
 	for _, k := range r.FormerKeys() {
-		if _, duplicate := r.VerificationKey(k.KID); duplicate {
-			r.cfg.Logger.WarnContext(ctx, "keys.former.file contains one of Signet's own keys, so that key would stay in the JWKS even after it is retired",
-				"kid", k.KID, "remedy", "remove this key from the file and restart the replicas")
+		if _, own := r.VerificationKey(k.KID); own {
+			return fmt.Errorf("keys.former.file contains one of Signet's own keys (kid %s), which would stay in the JWKS after it is retired: download the file from the former issuer again, bypassing any proxy", k.KID)
 		}
 	}
+	return nil
 }

@@ -17,8 +17,8 @@ import (
 // second.
 //
 // The list of former keys also includes one of Signet's own keys, as if the JWKS file had
-// been saved from Signet. That key must be published only once, and a warning about it must
-// be logged once. Former keys must expire even if the rings are not reloaded.
+// been saved from Signet. That key must be published only once, and Run must fail because
+// of it. Former keys must expire even if the rings are not reloaded.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, nil, ring("es", signer.ES256), ring("rs", signer.RS256))
@@ -58,11 +58,8 @@ func TestFormerIssuer(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := f.rings.Run(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if log := f.log.String(); strings.Count(log, "keys.former.file contains one of Signet's own keys") != 1 || !strings.Contains(log, "kid="+ownKIDs[0]) {
-		t.Errorf("want exactly one warning about Signet's own key, got log: %s", log)
+	if err := f.rings.Run(ctx); err == nil || !strings.Contains(err.Error(), ownKIDs[0]) {
+		t.Errorf("Run() = %v, want an error that names Signet's own key %s", err, ownKIDs[0])
 	}
 
 	f.Advance(time.Minute)

@@ -24,8 +24,8 @@ import (
 //
 // The test then uses the published JWKS as the former issuer's key file, as if an operator
 // had downloaded the file after pointing the issuer's address at Signet. Each key must
-// still be published exactly once, even while Vault is sealed. The replica must warn that
-// the file contains Signet's own key, and must stop publishing that key once it is revoked.
+// still be published exactly once, even while Vault is sealed. The replica must stop once it
+// sees that the file contains Signet's own key, unless that key is revoked.
 func TestFormerIssuer(t *testing.T) {
 	t.Parallel()
 	_, formerKey := clitest.NewJWKs(t)
@@ -74,14 +74,10 @@ func TestFormerIssuer(t *testing.T) {
 		t.Errorf("Vault sealed: got kids %q, want %q", got, kids)
 	}
 	fake.Seal(false)
-	r.waitUntil("the replica warns about its own key", func() bool {
-		return strings.Contains(r.log.String(), "keys.former.file contains one of Signet's own keys")
-	})
-	if got, _ := mirrorJWKS(t, r); !slices.Equal(got, kids) {
-		t.Errorf("got kids %q, want %q", got, kids)
+	if code := r.exitCode(); code != clitest.ExitFailed {
+		t.Errorf("got exit code %d, want %d", code, clitest.ExitFailed)
 	}
-	r.stop()
-	r.exitCode()
+	clitest.WantContains(t, r.log.String(), "keys.former.file contains one of Signet's own keys")
 
 	testutil.WriteFile(t, path, strings.Replace(files["signet.yaml"], "keys: {", "keys: {revoked_kids: ["+kids[0]+"], ", 1))
 	if remaining, _ := mirrorJWKS(t, startServe(t, path, secret)); !slices.Equal(remaining, kids[1:]) {
