@@ -23,7 +23,11 @@ func TestDefaultSubjectsHaveOneProvider(t *testing.T) {
 		steps []files
 		want  string
 	}{
-		"the first file wins at startup":           {[]files{{"a.yaml": a, "b.yaml": b}}, "a"},
+		"neither wins at startup":                  {[]files{{"a.yaml": a, "b.yaml": b}}, ""},
+		"neither wins at a later reload":           {[]files{{"a.yaml": a, "b.yaml": b}, {"c.yaml": "clients: []"}}, ""},
+		"a typo in the first file ends no tie":     {[]files{{"a.yaml": a, "b.yaml": b}, {"a.yaml": a + "\tx"}}, ""},
+		"a typo in the second file ends no tie":    {[]files{{"a.yaml": a, "b.yaml": b}, {"b.yaml": b + "\tx"}}, ""},
+		"removing the second file ends the tie":    {[]files{{"a.yaml": a, "b.yaml": b}, {"b.yaml": "clients: []"}}, "a"},
 		"the earlier provider stays":               {[]files{{"b.yaml": b}, {"a.yaml": a}}, "b"},
 		"a typo hands nothing over":                {[]files{{"b.yaml": b}, {"a.yaml": a}, {"b.yaml": b + "\tx"}}, ""},
 		"the repair restores the provider":         {[]files{{"b.yaml": b}, {"a.yaml": a}, {"b.yaml": b + "\tx"}, {"b.yaml": b}}, "b"},
