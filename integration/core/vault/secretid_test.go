@@ -260,7 +260,7 @@ func TestSecretIDSlips(t *testing.T) {
 	revoke().Want(t, 1, "shop-issuer does not exist")
 
 	testutil.WriteFile(t, path, strings.Replace(config, "logins/signet", "approle", 1))
-	revoke().Want(t, 0, "the role could not be read") // the policy covers only the right mount
+	revoke().Want(t, 1, "the role could not be read") // the policy covers only the right mount
 	m.token = m.vault.RootToken
 	revoke().Want(t, 1, "signet-issuer does not exist")
 }
