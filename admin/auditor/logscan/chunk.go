@@ -12,7 +12,13 @@ type chunk[T any] struct {
 	items   []item[T]
 	isLast  bool           // whether this is the last chunk of the file
 	parsing sync.WaitGroup // done once the items hold the Parser's results
+	// consumed is set if the chunk has a long line. It is closed once the Reader is done with it.
+	consumed chan struct{}
 }
+
+// longChunk is the size above which a chunk is neither reused nor followed by another before it has
+// been consumed. Each file thus has only one long line in memory.
+const longChunk = 4 * bufferLen
 
 // An item is a line and the Parser's results for it.
 type item[T any] struct {
@@ -45,6 +51,7 @@ func (r *Reader[T]) readAhead(s *stream[T]) {
 		}
 		s.fill(c, linesPerChunk(int(r.streams.Load())))
 		ended = c.isLast
+		consumed := c.consumed
 
 		c.parsing.Add(1)
 		parsers.Go(func() {
@@ -59,26 +66,38 @@ func (r *Reader[T]) readAhead(s *stream[T]) {
 		case s.ready <- c:
 		case <-r.ctx.Done():
 		}
+		if consumed != nil {
+			select {
+			case <-consumed:
+			case <-r.ctx.Done():
+			}
+		}
 	}
 }
 
 // fill replaces the contents of c with the next lines of the file.
 func (s *stream[T]) fill(c *chunk[T], maxLines int) {
 	c.text, c.items, c.isLast = c.text[:0], c.items[:0], false
-	for len(c.items) < maxLines && len(c.text) < bufferLen && !c.isLast {
+	size := 0 // of the records, which c.text lacks if they were unwrapped or joined
+	for len(c.items) < maxLines && max(len(c.text), size) < bufferLen && !c.isLast {
 		if l, ok := s.nextLine(c); ok {
 			c.items = append(c.items, item[T]{line: l})
+			size += len(l.Text)
 		}
 		c.isLast = s.err != nil && len(s.pending) == 0
+	}
+	if max(cap(c.text), size) > longChunk {
+		c.consumed = make(chan struct{})
 	}
 }
 
 // recycle offers a consumed chunk for reuse by any file.
 func (r *Reader[T]) recycle(c *chunk[T]) {
-	if cap(c.text) > 4*bufferLen {
-		return // release the memory of a long line
-	}
 	clear(c.items) // they may refer to unwrapped copies of their lines
+	if c.consumed != nil {
+		close(c.consumed)
+		return
+	}
 	select {
 	case r.free <- c:
 	default:

@@ -15,19 +15,18 @@ import (
 // header in a genuine record.
 type search struct {
 	isRecord func(object []byte) bool
+	budget   *budget // once it is negative, the results are incomplete
 	found    [][]byte
 	loss     string
 	origin   string
 	rank     int // priority of the origin; see originRanks
 }
 
-const maxDepth = 32
-
 // searchText searches all the JSON values in the given text for records. A truncated JSON
 // value may be either a record or a wrapper around records.
-func (s *search) searchText(text []byte, depth int) {
+func (s *search) searchText(text []byte) {
 	if isCSVRow(text) {
-		s.searchRow(text, depth)
+		s.searchRow(text)
 		return
 	}
 
@@ -52,17 +51,33 @@ func (s *search) searchText(text []byte, depth int) {
 		end := (&scanner{}).end(text)
 		switch {
 		case end >= 0:
-			s.searchValue(text[:end], depth)
+			s.searchValue(text[:end])
 			text = text[end:]
+		case !s.budget.spend(2 * len(text)): // for the scanner and isRecord
+			return
 		case text[0] == '"': // truncated string
-			s.searchText(unquotePrefix(text), depth+1)
+			s.searchCopy(unquotePrefix(text))
 			return
 		case s.isRecord(text):
-			s.found = append(s.found, trimObject(text))
+			s.add(trimObject(text))
 			return
 		default: // truncated wrapper
 			text = text[1:]
 		}
+	}
+}
+
+// searchCopy searches text that was unquoted or decoded from a part of the line.
+func (s *search) searchCopy(text []byte) {
+	if s.budget.spend(copyCost * len(text)) {
+		s.searchText(text)
+	}
+}
+
+// add adds a record. It ends the search if there are too many.
+func (s *search) add(record []byte) {
+	if s.found = append(s.found, record); len(s.found) > maxValues {
+		*s.budget = -1
 	}
 }
 
@@ -91,41 +106,44 @@ func indexCandidate(text []byte) int {
 		if bytes.HasPrefix(inside, []byte{'"'}) {
 			return at
 		}
-		if quote := bytes.LastIndexByte(text[:at], '"'); quote >= 0 && bytes.HasPrefix(inside, []byte(`\"`)) {
+		if !bytes.HasPrefix(inside, []byte(`\"`)) {
+			continue
+		}
+		if quote := bytes.LastIndexByte(text[:at], '"'); quote >= 0 {
 			return quote
 		}
 	}
 }
 
-func (s *search) searchValue(value []byte, depth int) {
-	if depth > maxDepth || len(value) == 0 {
+func (s *search) searchValue(value []byte) {
+	if len(value) == 0 || !s.budget.spend(len(value)) {
 		return
 	}
 
 	switch value[0] {
 	case '{':
 		if s.isRecord(value) {
-			s.found = append(s.found, slices.Clip(value))
+			s.add(slices.Clip(value))
 			return
 		}
-		s.searchObject(value, depth+1)
+		s.searchObject(value)
 	case '[':
 		if text := decodeByteArray(value); text != nil {
-			s.searchText(text, depth+1)
+			s.searchCopy(text)
 			return
 		}
 		for element := range values(value) {
-			s.searchValue(element, depth+1)
+			s.searchValue(element)
 		}
 	case '"':
 		if bytes.IndexByte(value, '{') >= 0 {
 			text, _ := jsontext.AppendUnquote(nil, value) // replaces invalid UTF-8, as encoding/json does
-			s.searchText(text, depth+1)
+			s.searchCopy(text)
 		}
 	}
 }
 
-func (s *search) searchObject(object []byte, depth int) {
+func (s *search) searchObject(object []byte) {
 	before, membersWithRecords := len(s.found), 0
 	var timestamp []byte
 	for name, member := range Members(object) {
@@ -135,7 +153,7 @@ func (s *search) searchObject(object []byte, depth int) {
 
 		s.inspectMember(name, member)
 		n := len(s.found)
-		s.searchValue(member, depth)
+		s.searchValue(member)
 		if len(s.found) > n {
 			membersWithRecords++
 		}
@@ -205,10 +223,14 @@ func openTelemetryValue(object []byte) []byte {
 // full line, a log store may keep a second copy, a truncated summary, or a value extracted
 // from the line, such as a header.
 func (s *search) dedupe(start int) {
-	nested := search{isRecord: s.isRecord}
+	if *s.budget < 0 {
+		return
+	}
+
+	nested := search{isRecord: s.isRecord, budget: s.budget}
 	for _, record := range s.found[start:] {
 		for member := range values(record) {
-			nested.searchValue(member, 0)
+			nested.searchValue(member)
 		}
 	}
 	isPart := map[string]bool{}
@@ -255,7 +277,7 @@ func isCSVRow(text []byte) bool {
 	return ok && len(inside) > 0 && bytes.IndexByte([]byte(`:,}" `), inside[0]) < 0
 }
 
-func (s *search) searchRow(row []byte, depth int) {
+func (s *search) searchRow(row []byte) {
 	before, cellsWithRecords := len(s.found), 0
 	for {
 		from := bytes.IndexByte(row, '"')
@@ -274,7 +296,7 @@ func (s *search) searchRow(row []byte, depth int) {
 		to = min(to, len(row))
 
 		n := len(s.found)
-		s.searchText(bytes.ReplaceAll(row[:to], []byte(`""`), []byte(`"`)), depth+1)
+		s.searchCopy(bytes.ReplaceAll(row[:to], []byte(`""`), []byte(`"`)))
 		if len(s.found) > n {
 			cellsWithRecords++
 		}

@@ -15,6 +15,7 @@ type unwrapper struct {
 	isRecord func(object []byte) bool
 	// fragments holds the incomplete line, if any, of each output stream.
 	fragments map[string][]byte
+	buffered  int // total size of fragments and their keys
 }
 
 // content is the result of unwrapping a line.
@@ -24,19 +25,33 @@ type content struct {
 	rest []byte
 	// isFragment is set if the line is part of a longer line and more fragments follow.
 	isFragment bool
-	loss       string
-	origin     string
+	// overLimit is set if loss names a limit. The origin is then unknown.
+	overLimit bool
+	loss      string
+	origin    string
 }
 
 // read unwraps line. The returned records may share memory with line.
 func (u *unwrapper) read(line []byte) content {
+	found := u.unwrap(line)
+	if hasTooManyValues(found.rest) || slices.ContainsFunc(found.records, hasTooManyValues) {
+		return skipped(lossTooWide)
+	}
+	return found
+}
+
+func skipped(loss string) content { return content{overLimit: true, loss: loss} }
+
+func (u *unwrapper) unwrap(line []byte) content {
 	line = bytes.TrimPrefix(line, []byte("\ufeff"))
 	if u.isPlain(line) {
 		return content{records: [][]byte{trimObject(line)}}
 	}
 
 	if stream, text, isFragment, ok := u.cutLine(line); ok {
-		line = u.join(stream, text, isFragment)
+		if line, ok = u.join(stream, text, isFragment); !ok {
+			return skipped(lossTooLong)
+		}
 		if isFragment {
 			return content{isFragment: true}
 		}
@@ -45,10 +60,16 @@ func (u *unwrapper) read(line []byte) content {
 		}
 	}
 
-	s := search{isRecord: u.isRecord}
+	s := search{isRecord: u.isRecord, budget: new(budget(minBudget))}
+	s.budget.allow(len(line))
 	s.parseSyslogTag(line)
-	s.searchText(line, 0)
-	if len(s.found) > 0 {
+	s.searchText(line)
+	switch {
+	case len(s.found) > maxValues:
+		return skipped(lossTooWide)
+	case *s.budget < 0:
+		return skipped(lossTooDeep)
+	case len(s.found) > 0:
 		return content{records: s.found, origin: s.origin}
 	}
 
@@ -75,27 +96,34 @@ func trimObject(text []byte) []byte {
 }
 
 // join appends fragment to the stream's earlier fragments and returns the result. If more
-// fragments follow (isFragment is true), it also buffers the result.
-func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) []byte {
-	buffered := u.fragments[stream]
-	if buffered == nil && !isFragment {
-		return fragment // not fragmented
+// fragments follow (isFragment is true), it also buffers the result. If the streams together
+// exceed MaxLine, join drops all their fragments and returns false.
+func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) (text []byte, ok bool) {
+	earlier, continues := u.fragments[stream]
+	if !continues && !isFragment {
+		return fragment, true // not fragmented
 	}
 
-	if len(buffered)+len(fragment) > MaxLine {
-		buffered = nil // treat the record as truncated
+	if !continues {
+		u.buffered += len(stream)
 	}
-	text := append(buffered, fragment...) // copy, because the fragment's buffer is reused
+	if u.buffered += len(fragment); u.buffered > MaxLine {
+		u.fragments, u.buffered = nil, 0
+		return nil, false
+	}
+
+	text = append(earlier, fragment...) // copy, because the fragment's buffer is reused
 	if !isFragment {
 		delete(u.fragments, stream)
-		return text
+		u.buffered -= len(stream) + len(text)
+		return text, true
 	}
 
 	if u.fragments == nil {
 		u.fragments = map[string][]byte{}
 	}
 	u.fragments[stream] = text
-	return text
+	return text, true
 }
 
 // cutLine parses a line written by a container runtime or log shipper that splits long

@@ -339,7 +339,6 @@ func TestNonRecordLines(t *testing.T) {
 	for name, line := range map[string]string{
 		"text":                   "hello",
 		"another program's line": `{"time":"2026-11-27T12:00:00Z","level":"INFO","msg":"listening"}`,
-		"too long":               strings.Repeat("x", logscan.MaxLine+1),
 		"no replica":             `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","event":"stop","prev":null}`,
 		"prev is not a hash":     `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":"short"}`,
 		"prev has spare bits":    `{"v":1,"seq":1,"time":"2026-11-27T12:00:00.000000Z","replica":"r1","event":"stop","prev":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAB"}`,
@@ -360,6 +359,13 @@ func TestNonRecordLines(t *testing.T) {
 				t.Errorf("unexpected notes %q", notes)
 			}
 		})
+	}
+}
+
+func TestOversizedLineIsDamage(t *testing.T) {
+	got := readTexts(t, joinLines(append(fiveTokens().Lines, strings.Repeat("x", logscan.MaxLine+1))...))
+	if len(got.problems) != 1 || !strings.Contains(got.problems[0], string(records.DamagedLog)) {
+		t.Errorf("got %+v, want one damaged line", got.problems)
 	}
 }
 

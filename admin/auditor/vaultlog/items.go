@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"signet/admin/auditor/logscan"
+	"signet/internal/humanize"
 )
 
 type signInput struct {
@@ -17,6 +18,22 @@ type signResult struct {
 	HMAC       logscan.Text `json:"hmac"`
 	KeyVersion logscan.Text `json:"key_version"`
 	Error      logscan.Text `json:"error"`
+}
+
+// maxItems limits the items that are read from a batch. It is ten times Signet's largest batch, and
+// Vault's default limit for a JSON array.
+const maxItems = 10_000
+
+var longBatchProblem = "skipped the items of a batch after the first " + humanize.Thousands(maxItems)
+
+// hasLongBatch reports whether readData would skip items of a request. It does not modify e.
+func (e *Entry) hasLongBatch() bool {
+	if bytes.Count(e.RequestData, []byte{','}) < maxItems {
+		return false
+	}
+	parsed := *e
+	parsed.readData()
+	return parsed.longBatch
 }
 
 // readData parses RequestData and ResponseData.
@@ -36,7 +53,8 @@ func (e *Entry) readData() {
 	logscan.Decode(e.RequestData, &request)
 	logscan.Decode(e.ResponseData, &response)
 	e.KeyVersion, e.Marshaling, e.Algorithm = request.KeyVersion, request.Marshaling, request.Algorithm
-	inputs, results := logscan.List[signInput](request.BatchInput), logscan.List[signResult](response.BatchResults)
+	inputs, moreInputs := logscan.List[signInput](request.BatchInput, maxItems)
+	results, moreResults := logscan.List[signResult](response.BatchResults, maxItems)
 
 	hasResult := results != nil || response.Signature != nil || response.HMAC != nil
 	if e.Error == "" && !hasResult {
@@ -50,6 +68,7 @@ func (e *Entry) readData() {
 	if e.Verb != "sign" && e.Verb != "hmac" {
 		return
 	}
+	e.longBatch = moreInputs || moreResults
 	e.retyped = hasOtherType(response.BatchResults, '[') ||
 		(len(results) > 0 && hasOtherType(bytes.TrimSpace(response.BatchResults[1:]), '{')) ||
 		(len(results) > 0 && bytes.ContainsAny(results[0].KeyVersion, "[{"))

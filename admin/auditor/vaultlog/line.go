@@ -2,7 +2,6 @@ package vaultlog
 
 import (
 	"bytes"
-	"fmt"
 	"time"
 
 	"signet/admin/auditor/logscan"
@@ -14,7 +13,7 @@ type parsedLine struct {
 	entry Entry  // if the line is unreadable, only the location is set
 	text  []byte // the raw line; set only for requests
 	// problem describes what is wrong with an unreadable line. It is also set for a
-	// readable line that contains NUL bytes.
+	// readable line that contains NUL bytes or too long a batch.
 	problem Problem
 }
 
@@ -98,8 +97,12 @@ func (m *matcher) parse(line *logscan.Line, out *parsedLine) (at time.Time, keep
 	default:
 		out.kind = lineRequest
 		out.text = line.Text
+		e.longBatch = e.hasLongBatch()
 	}
 
+	if e.longBatch { // the entry still counts, or padding could hide a signature's author
+		out.problem = Problem{File: line.File, Line: line.Line, What: longBatchProblem, damaged: true}
+	}
 	if e.retyped { // set by decodeLine or readData
 		out.kind = lineRetyped
 		out.problem = Problem{File: line.File, Line: line.Line, What: retypedProblem, damaged: true}
@@ -131,8 +134,6 @@ const nulBytesProblem = "found NUL bytes, which are typically left by a power fa
 // an audit device was lost.
 func (e *Entry) decodeAndCheck(line *logscan.Line) (problem string, damaged bool) {
 	switch {
-	case line.State == logscan.TooLong:
-		return fmt.Sprintf("skipped a line longer than %d MiB", logscan.MaxLine>>20), true
 	case line.State == logscan.Zeros:
 		return nulBytesProblem, false
 	case line.Loss != "":

@@ -195,3 +195,27 @@ func FuzzLog(f *testing.F) {
 		}
 	})
 }
+
+// The first items of an oversized batch are still returned, so that padding does not hide them.
+func TestBatchLimit(t *testing.T) {
+	list := func(n int) string { return "[" + strings.Repeat("{},", n-1) + "{}]" }
+	for name, test := range map[string]struct {
+		kind, request, response string
+		damaged                 int
+	}{
+		"at the limit": {kind: "response", request: list(10_000), response: list(10_000)},
+		"inputs":       {kind: "response", request: list(10_001), response: list(1), damaged: 1},
+		"results":      {kind: "response", request: list(1), response: list(10_001), damaged: 1},
+		"no response":  {kind: "request", request: list(10_001), response: "null", damaged: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			all, stats := scanLine(t, `{"request":{"id":"i","path":"transit/sign/k","data":{"batch_input":`+test.request+
+				`}},"response":{"data":{"batch_results":`+test.response+`}},"time":"2026-03-01T12:00:00Z","type":"`+test.kind+`"}`)
+			if len(all) != 1 {
+				t.Fatalf("got %d entries, want 1", len(all))
+			}
+			expect.Equal(t, "items", len(all[0].items), 10_000)
+			expect.Equal(t, "stats.Damaged", stats.Damaged, test.damaged)
+		})
+	}
+}
