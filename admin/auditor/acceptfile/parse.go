@@ -102,13 +102,16 @@ func hasMistypedScope(scope reconcile.Scope, reason string) bool {
 // checkIDs describes a row in which an ID has no effect. It returns "" for any other row.
 func checkIDs(id, reason string) string {
 	words := strings.Fields(id)
-	next := strings.FieldsFunc(reason, func(r rune) bool { return strings.ContainsRune(cellSeparators+" ", r) })
+	next := strings.TrimLeft(reason, cellSeparators+" ") // the reason's first word
+	if end := strings.IndexAny(next, cellSeparators+" "); end >= 0 {
+		next = next[:end]
+	}
 	switch {
 	case len(words) > 1 && slices.ContainsFunc(words, idForm.MatchString):
 		return `the line has several IDs, or other text beside its ID; write one line "ID, REASON" for each ID`
 	case strings.HasPrefix(id, `"`) && idForm.MatchString(strings.Trim(id, `"`)):
 		return `ignored, because the line has quotes but is not CSV; write "ID","REASON" with nothing, not even a space, outside the quotes`
-	case id != "" && len(next) > 0 && idForm.MatchString(next[0]) && next[0] != id:
+	case id != "" && idForm.MatchString(next) && next != id:
 		return `only the ID at the start of the line is accepted; write one line "ID, REASON" for each ID`
 	}
 	return ""
