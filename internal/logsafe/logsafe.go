@@ -44,6 +44,10 @@ func MaskSecrets(text string) string {
 // a shipped issuance record.
 func JSON(line []byte) []byte { return sanitize(line, `\\u%04x`) }
 
+// EscapeJSON escapes the same characters in encoded JSON as [JSON] does, but keeps the decoded
+// value, and does not mask secrets.
+func EscapeJSON(text []byte) []byte { return escapeControls(text, `\u%04x`) }
+
 // Text sanitizes a plain string. It is equivalent to encoding s as JSON, passing it to the
 // [JSON] function and decoding the result.
 func Text(s string) string { return string(sanitize([]byte(s), `\u%04x`)) }
