@@ -10,7 +10,6 @@ import (
 
 	"signet/internal/jws"
 	"signet/internal/regularfile"
-	"signet/internal/strictyaml"
 )
 
 // A Credential is a secret, key, workload identity issuer or certificate rule that a client
@@ -63,7 +62,7 @@ func (s KeySource) Read() ([]jose.JSONWebKey, error) {
 	if s.File == "" {
 		return jws.ParseKeys([]byte(s.Set))
 	}
-	text, err := regularfile.Read(s.File, strictyaml.MaxSize)
+	text, err := regularfile.Read(s.File, jws.MaxKeysSize)
 	if err != nil {
 		return nil, err
 	}

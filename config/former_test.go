@@ -40,6 +40,7 @@ func TestFormerKeys(t *testing.T) {
 	}{
 		"single key":              {text: validSet, want: []string{"2021 key ES256"}},
 		"byte order mark":         {text: "\ufeff" + validSet + "\r\n", want: []string{"2021 key ES256"}},
+		"too large":               {text: validSet + strings.Repeat(" ", 1<<20), wantErr: "is larger than 1 MiB"},
 		"Keycloak JWKS":           {text: keycloakSet, want: []string{"V3rRzf_j RS256"}},
 		"EdDSA and Ed25519":       {text: set(`"kid":"a","alg":"EdDSA",`+edKey, `"kid":"b","alg":"Ed25519",`+edKey), want: []string{"a EdDSA", "b Ed25519"}},
 		"Cloud Foundry UAA JWKS":  {text: set(`"kid":"a","alg":"EdDSA","value":` + quote(pem) + `,` + edKey), want: []string{"a EdDSA"}},

@@ -124,7 +124,7 @@ func decode(compact string) (*token, error) {
 	// A placeholder keeps the claims readable even if the signature is truncated.
 	parsed, err := jws.Parse(parts[0] + "." + parts[1] + ".AA")
 	if err != nil {
-		return nil, notTokenError("the JWT is malformed: it is too large, or has duplicate members or an unsupported header; request a token from Signet")
+		return nil, notTokenError(jws.Explain(err, "the JWT is malformed: it has duplicate members or an unsupported header") + "; request a token from Signet")
 	}
 
 	t := &token{Token: parsed, compact: compact, signature: parts[2]}

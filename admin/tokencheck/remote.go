@@ -129,10 +129,7 @@ func (r *response) unexpected(endpoint string) error {
 
 // get requests a path from Signet, with a bearer token unless that is empty.
 func (c *Config) get(ctx context.Context, path, bearer string) (*response, error) {
-	const (
-		timeout = 10 * time.Second // Signet responds within 4s
-		maxBody = 1 << 20
-	)
+	const timeout = 10 * time.Second // Signet responds within 4s
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -155,9 +152,12 @@ func (c *Config) get(ctx context.Context, path, bearer string) (*response, error
 	}
 	defer resp.Body.Close() //nolint:errcheck // read-only
 
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, jws.MaxKeysSize+1)) // the JWKS is the largest response
 	if err != nil {
 		return nil, fmt.Errorf("reading the response from %s: %w", base, err)
+	}
+	if len(body) > jws.MaxKeysSize {
+		return nil, fmt.Errorf("the response from %s %w", base, jws.ErrKeysTooLarge)
 	}
 	return &response{status: resp.StatusCode, header: resp.Header, body: body}, nil
 }

@@ -17,7 +17,7 @@ import (
 func parseExternal(rawToken string) (*jws.Token, error) {
 	token, err := jws.Parse(rawToken)
 	if err != nil {
-		return nil, reject(cause.Malformed, "not a JWT of at most %d bytes: if the issuer uses opaque access tokens, as Google does, send the ID token instead", jws.MaxSize)
+		return nil, reject(cause.Malformed, "%s", jws.Explain(err, "not a JWT: if the issuer uses opaque access tokens, as Google does, send the ID token instead"))
 	}
 	if !jws.Accepts(token.Algorithm) {
 		return nil, reject(cause.Malformed, "alg must be one of %s", strings.Join(jws.Algorithms, ", "))

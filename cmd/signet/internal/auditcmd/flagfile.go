@@ -7,8 +7,6 @@ import (
 	"os"
 )
 
-const maxJWKSSize = 1 << 20
-
 var errTooLarge = errors.New("file too large")
 
 // readFlagFile reads the file named by a flag and fails if it exceeds limit bytes. The file
