@@ -6,7 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"signet/internal/humanize"
 )
+
+// maxFiles is about one test file for each client that a clients file can hold.
+const maxFiles = 20_000
 
 // Files returns dir if it is not a directory, or else the files in it and its subdirectories. It
 // leaves out only hidden files, Markdown and lists of owners, so that a test with a mistyped extension
@@ -23,7 +28,10 @@ func Files(dir string) (paths []string, err error) {
 			return fmt.Errorf("listing %s: %w", dir, err)
 		case hidden && entry.IsDir():
 			return fs.SkipDir
-		case !hidden && !entry.IsDir() && !isAboutTests(entry.Name()):
+		case hidden || entry.IsDir() || isAboutTests(entry.Name()):
+		case len(paths) == maxFiles:
+			return fmt.Errorf("%s has more than %s files; check that it is the directory of tests", dir, humanize.Thousands(maxFiles))
+		default:
 			paths = append(paths, filepath.Join(dir, name))
 		}
 		return nil
