@@ -73,7 +73,7 @@ func (r *Registry) lookupIssuer(f *file, name string) (issuer Issuer, problem, r
 	if len(found) == 0 {
 		return Issuer{}, "unknown issuer " + strictyaml.Quote(name), r.issuerRemedy(name)
 	}
-	if other := conflictingFile(found, found[0].entry); other != nil {
+	if other := r.issuerConflicts[name]; other != nil {
 		problem = fmt.Sprintf("%s and %s have conflicting definitions of issuer %s", filepath.Base(found[0].file.path), filepath.Base(other.path), name)
 		return Issuer{}, problem, "define the intended issuer in this file"
 	}

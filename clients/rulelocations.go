@@ -97,11 +97,9 @@ func (c RequiredClaim) claim() claim { return claim{strings.Join(c.Path, pathSep
 // wider must require no claim that the rule does not.
 func (r *Registry) WithWiderRule(l RuleLocation, wider Rule) *Registry {
 	snap := *r.current.Load()
-	original := snap.clients[l.Client]
-	c := new(*original)
+	c := new(*snap.clients[l.Client])
 	c.assertions, c.users = slices.Clone(c.assertions), slices.Clone(c.users)
-	snap.clients = maps.Clone(snap.clients)
-	snap.clients[c.ID], snap.knownClients = c, snap.clients
+	snap.wider = &widerRule{client: c}
 
 	widen := func(rule *tokenRule) {
 		rule.issuer.Keys, rule.claims = wider.Issuer.Keys, nil
@@ -114,7 +112,8 @@ func (r *Registry) WithWiderRule(l RuleLocation, wider Rule) *Registry {
 		c.users[n].ScopeClaim = wider.ScopeClaim
 	} else {
 		widen(&c.assertions[l.index])
-		snap.addRule(c.assertions[l.index], original)
+		snap.wider.assertion = &c.assertions[l.index]
+		snap.addIssuer(c.assertions[l.index].issuer)
 	}
 
 	widened := &Registry{}
@@ -122,20 +121,30 @@ func (r *Registry) WithWiderRule(l RuleLocation, wider Rule) *Registry {
 	return widened
 }
 
-// addRule adds an `assertions` rule to a copy of a snapshot, without modifying the original. That is far
-// cheaper than indexing thousands of rules again. client must be the value that the index already
-// has, or else it would compete with itself.
-func (s *snapshot) addRule(added tokenRule, client *Client) {
-	index := maps.Clone(s.rules[added.issuer])
-	if index == nil {
-		index = ruleIndex{}
-	}
-	index[claim{}] = append(slices.Clip(index[claim{}]), rule{client: client, claims: added.claims})
-	s.rules = maps.Clone(s.rules)
-	s.rules[added.issuer] = index
+// A widerRule overrides one client of a snapshot, which is far cheaper than copying thousands.
+type widerRule struct {
+	client    *Client
+	assertion *tokenRule // nil if the rule is one of `users`
+}
 
-	if key := added.issuer.Key(); !slices.Contains(s.issuers[key], added.issuer) {
+// matches reports whether a workload's token satisfies the rule. Its client is then the value that
+// the index has, or else the client would compete with itself.
+func (w *widerRule) matches(issuer Issuer, token claimSet) bool {
+	return w.assertion != nil && w.assertion.issuer == issuer && token.satisfies(w.assertion.claims)
+}
+
+// lookup returns one of the known clients, or nil.
+func (s *snapshot) lookup(id string) *Client {
+	if s.wider != nil && s.wider.client.ID == id {
+		return s.wider.client
+	}
+	return s.knownClients[id]
+}
+
+// addIssuer adds an issuer to a copy of a snapshot, without modifying the original.
+func (s *snapshot) addIssuer(issuer Issuer) {
+	if key := issuer.Key(); !slices.Contains(s.issuers[key], issuer) {
 		s.issuers = maps.Clone(s.issuers)
-		s.issuers[key] = append(slices.Clip(s.issuers[key]), added.issuer)
+		s.issuers[key] = append(slices.Clip(s.issuers[key]), issuer)
 	}
 }

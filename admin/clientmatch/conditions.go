@@ -27,12 +27,12 @@ type Condition struct {
 }
 
 // untestedConditions returns the conditions of r whose removal fails no check. own has the passed
-// checks of the rule's tests, which are the likeliest to fail, and begins with a caller. all has those
-// of the client's tests. Another client's do not count, because its team may delete them.
+// checks of the rule's tests. It begins with a caller, whose strangers are the likeliest to fail.
+// all has those of the client's tests. Another client's do not count, because its team may delete them.
 func (m Matcher) untestedConditions(ctx context.Context, r rule, own, all []Check) (found []Condition) {
 	for _, removal := range m.removals(r) {
 		notices := func(c Check) bool { return removal.isNoticedBy(ctx, c) }
-		if slices.ContainsFunc(own, notices) || slices.ContainsFunc(all, notices) {
+		if slices.ContainsFunc(own[1:], notices) || slices.ContainsFunc(all, notices) {
 			continue
 		}
 

@@ -98,7 +98,8 @@ func (t *trial) evaluate(ctx context.Context, ids []string) Result {
 	}
 	slices.SortFunc(r.Matches, func(a, b Match) int { return strings.Compare(a.Client, b.Client) })
 
-	if slices.ContainsFunc(r.Matches, func(match Match) bool { return match.User == "" }) {
+	contested := slices.ContainsFunc(t.workloads, func(id string) bool { return id != t.workloads[0] })
+	if contested && slices.ContainsFunc(r.Matches, func(match Match) bool { return match.User == "" }) {
 		_, err := t.simulation.AsWorkload(ctx, "")
 		r.NeedsClientID = err != nil
 	}
@@ -139,9 +140,11 @@ func (t *trial) evaluateFor(ctx context.Context, expected string) Result {
 
 	claims, audiences := assertion.UserClaims(t.token)
 	hasClaimsOf := clients.RuleMatcher(claims)
-	for _, r := range t.userRules {
-		if clients.HasAudience(audiences, r.Issuer.Audience) && hasClaimsOf(r.Rule) {
-			ids = append(ids, r.at.Client)
+	for _, audience := range audiences {
+		for _, r := range t.byAudience[audienceKey(audience)] {
+			if clients.HasAudience(audiences, r.Issuer.Audience) && hasClaimsOf(r.Rule) {
+				ids = append(ids, r.at.Client)
+			}
 		}
 	}
 
