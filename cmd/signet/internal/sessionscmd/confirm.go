@@ -25,9 +25,11 @@ type replicaCheck struct {
 	before *replicas.Comparison // from before the revocation; nil if Redis did not respond in time
 }
 
-// startReplicaCheck must precede the revocation, which it delays by at most a second.
+// startReplicaCheck must precede the revocation, which it delays by loading the clients, and then
+// by at most a second.
 func (s *sessionManager) startReplicaCheck(ctx context.Context) *replicaCheck {
-	c := &replicaCheck{sessionManager: s, files: replicas.NewFiles(s.cfg.Clients.File, s.registry, s.registryErr)}
+	registry, err := s.readClients()
+	c := &replicaCheck{sessionManager: s, files: replicas.NewFiles(s.cfg.Clients.File, registry, err)}
 
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -78,10 +80,11 @@ func (c *replicaCheck) finish(ctx context.Context, o *revokeOptions) error {
 }
 
 func (c *replicaCheck) fetchesKeys(id string) bool {
-	if c.registryErr != nil {
+	registry, err := c.readClients()
+	if err != nil {
 		return false
 	}
-	client, known := c.registry.Lookup(id)
+	client, known := registry.Lookup(id)
 	return known && client.Keys.URL != ""
 }
 
