@@ -43,7 +43,7 @@ func (d directory) stamp(name string) stamp {
 	if unix.Fstatat(int(d), name, &s, 0) != nil {
 		return stamp{}
 	}
-	//nolint:unconvert,gosec // the type of Dev depends on the platform
+	//nolint:unconvert // the type of Dev depends on the platform
 	return stamp{device: uint64(s.Dev), inode: s.Ino, size: s.Size, mtime: s.Mtim.Nano(), ctime: s.Ctim.Nano()}
 }
 
