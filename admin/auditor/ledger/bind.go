@@ -75,16 +75,21 @@ func (h *history) bind(ids idSet) bool {
 		}
 	}
 
-	for id := range ids {
-		for _, kind := range h.acceptedKinds[id] {
-			kinds.add(id, kind)
+	// Each loop is over the day's own IDs, because the accept file may have those of many years.
+	for id, accepted := range h.acceptedKinds {
+		for _, kind := range accepted {
+			if ids[id] {
+				kinds.add(id, kind)
+			}
 		}
-		_, accepted := h.Acceptances[id]
-		switch {
-		case len(kinds[id]) > 0:
-		case doubted[id]:
+	}
+	for id := range doubted {
+		if len(kinds[id]) == 0 {
 			kinds.add(id, reconcile.NotEvaluated)
-		case accepted: // 0.21.0 forgot an accepted finding's kind
+		}
+	}
+	for id := range h.Acceptances {
+		if ids[id] && len(kinds[id]) == 0 { // 0.21.0 forgot an accepted finding's kind
 			kinds.add(id, anyKind)
 		}
 	}
