@@ -61,8 +61,11 @@ func (c *replicaCheck) finish(ctx context.Context, o *revokeOptions) error {
 		}
 	}
 
-	// This is no failure, because a revocation must also work while the replicas are stopped.
 	if gap := comparison.Gap(); gap != "" {
+		if len(comparison.Replicas) > 0 {
+			return fmt.Errorf(done+"an old credential may still work, because %s; run this command again in a minute", gap)
+		}
+		// This is no failure, because a revocation must also work while the replicas are stopped.
 		cli.Warnf(c.cmd, "an old credential may still work, because %s; if you have withdrawn one, test it at each replica, and run this command again once all reject it", gap)
 		return nil
 	}

@@ -153,3 +153,16 @@ func TestStaleReplicaAtOneSiteSparesNoOther(t *testing.T) {
 
 	clitest.WantContains(t, stderr, first.config+": the revocation is in effect")
 }
+
+func TestRevokingClientFailsIfReplicaMayBeMissing(t *testing.T) {
+	f := newSessionsFixture(t)
+	token, _ := f.login("user:alice", "login", "")
+	_, text := f.clientsFile()
+	clitest.NewReplica(t, f.redis, "a")(text)
+	f.redis.HDel("signet:seen:replicas", "since")
+
+	_, stderr := f.sessions(clitest.ExitFailed, "revoke", "--client", "login", "--yes")
+
+	expect.Equal(t, "session is active", f.isActive(token), false)
+	clitest.WantContains(t, stderr, "the revocation is in effect", "a replica may be missing")
+}

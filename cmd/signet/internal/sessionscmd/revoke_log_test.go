@@ -188,7 +188,8 @@ func TestRevokeAllLogsItsTime(t *testing.T) {
 	d.Vault.Fail(nil)
 	d.Redis.Close()
 	before := time.Now().UnixMilli()
-	signet.Run(t, clitest.ExitOK, args...)
+	_, stderr = signet.Run(t, clitest.ExitFailed, args...)
+	clitest.WantContains(t, stderr, "the key was replaced, but this command cannot confirm")
 	if _, head := readLog(t, d.Vault); head.LogoutAll() < before || head.LogoutAll() > time.Now().UnixMilli() {
 		t.Errorf("got the time %d, want one from %d until now", head.LogoutAll(), before)
 	}

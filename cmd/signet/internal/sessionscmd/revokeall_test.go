@@ -44,7 +44,6 @@ func addSettings(t *testing.T, d *clitest.Deployment, settings string) {
 
 func TestRevokeAllReplacesTheConfiguredKey(t *testing.T) {
 	d := clitest.NewDeployment(t)
-	d.Redis.Close()
 	d.Vault.CreateKey("shop-refresh", "hmac")
 	addSettings(t, d, "name: shop\naudit: {file: records}")
 
@@ -146,7 +145,7 @@ func TestRevokeAllSuggestsTrimByHandOnlyIfTokenIsTheCause(t *testing.T) {
 				return &vaultapi.Error{Status: c.status, Messages: []string{c.message}}
 			})
 
-			_, stderr := signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--yes")
+			_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, "--yes")
 			if strings.Contains(stderr, trimByHand) != c.want || strings.Contains(stderr, "run the command again") == c.want {
 				t.Errorf("got %q, want a trim by hand: %t", stderr, c.want)
 			}
@@ -154,14 +153,15 @@ func TestRevokeAllSuggestsTrimByHandOnlyIfTokenIsTheCause(t *testing.T) {
 	}
 }
 
-func TestRevokeAllTrimsOrWarns(t *testing.T) {
+func TestRevokeAllTrimsOrFails(t *testing.T) {
 	const path = "transit/keys/signet-refresh"
 	for name, c := range map[string]struct {
 		denied  string
 		trimmed bool
+		code    int
 	}{
-		"allowed": {trimmed: true},
-		"denied":  {denied: path + "/trim"},
+		"allowed": {trimmed: true, code: clitest.ExitOK},
+		"denied":  {denied: path + "/trim", code: clitest.ExitFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := clitest.NewDeployment(t)
@@ -170,9 +170,9 @@ func TestRevokeAllTrimsOrWarns(t *testing.T) {
 				"--dry-run": "and " + c.denied,
 				"--yes":     trimByHand,
 			} {
-				_, stderr := signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, flag)
+				_, stderr := signet.Run(t, c.code, "sessions", "revoke-all", "--config", d.Config, flag)
 				if !c.trimmed {
-					clitest.WantContains(t, stderr, "warning: without a trim", advice)
+					clitest.WantContains(t, stderr, advice)
 				} else if strings.Contains(stderr, "warning") {
 					t.Errorf("%s: got %q, want no warning", flag, stderr)
 				}
@@ -225,7 +225,7 @@ func TestRevokeAllComparesMACKeyWithReplicas(t *testing.T) {
 	}{
 		"same key":    {macKey: "signet-refresh", code: clitest.ExitOK},
 		"renamed key": {macKey: "signet-refresh-2", want: "replicas use signet-refresh-2 (at app1)", code: clitest.ExitFailed},
-		"no Redis":    {redisError: "ERR unavailable", want: "warning: cannot confirm that the replicas use", code: clitest.ExitOK},
+		"no Redis":    {redisError: "ERR unavailable", want: "cannot confirm that the replicas use", code: clitest.ExitFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := clitest.NewDeployment(t)
