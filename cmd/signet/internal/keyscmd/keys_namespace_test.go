@@ -47,10 +47,10 @@ func TestKeysInDifferentNamespace(t *testing.T) {
 	}
 }
 
-func TestKeysRevokeNotesSiteInDifferentNamespace(t *testing.T) {
+func TestKeysRevokeFailsForSiteInDifferentNamespace(t *testing.T) {
 	f, _ := newNamespaceFixture(t)
 	first := testutil.TempFile(t, "prod.yaml", strings.Replace(string(testutil.ReadFile(t, f.Config)), "staging", "prod", 1))
-	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--yes", "--all", "--config", first}, `namespace "staging"), whose keys were not changed`)
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--yes", "--all", "--config", first}, `namespace "staging"), whose keys were not changed`)
 }
 
 func TestKeysBlamesNamespaceInsteadOfPolicy(t *testing.T) {

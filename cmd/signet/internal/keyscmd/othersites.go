@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,10 +23,11 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 	discard := slog.New(slog.DiscardHandler)
 
 	type site struct {
-		path   string
-		cfg    *config.Config
-		client redisconn.Client
-		err    error
+		path    string
+		cfg     *config.Config
+		client  redisconn.Client
+		err     error
+		foreign bool // whether the site may have other keys
 	}
 
 	var sites []*site
@@ -44,11 +46,16 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 	var wg sync.WaitGroup
 	for _, s := range sites {
 		wg.Go(func() {
-			list := connect.SharedState(s.cfg, s.client, discard).Revoked
+			state := connect.SharedState(s.cfg, s.client, discard)
 			for _, kid := range kids {
-				if s.err = list.Revoke(ctx, kid, redisstate.Revocation{At: time.Now().UTC()}); s.err != nil {
+				if s.err = state.Revoked.Revoke(ctx, kid, redisstate.Revocation{At: time.Now().UTC()}); s.err != nil {
 					return
 				}
+			}
+			if !cli.SameVault(s.cfg.Vault, k.cfg.Vault) {
+				// A performance secondary has another address, but the same namespace and keys.
+				otherNamespace := cli.DescribeNamespace(s.cfg.Vault) != cli.DescribeNamespace(k.cfg.Vault)
+				s.foreign = otherNamespace || !hasUsedAny(ctx, s.cfg, state, kids)
 			}
 		})
 	}
@@ -62,18 +69,32 @@ func (k *keysSession) revokeAtOtherSites(ctx context.Context, kids, configs []st
 		}
 		k.otherSites = append(k.otherSites, cli.Site{Config: s.cfg, Redis: s.client})
 		cli.Printf(k.cmd, "done: updated the revocation list of the site configured in %s\n", s.path)
-		if v := s.cfg.Vault; !cli.SameVault(v, k.cfg.Vault) {
-			k.warn("%s uses a different Vault (%s, %s), whose keys were not changed; to revoke them, run the command with only that configuration", s.path, v.Address, cli.DescribeNamespace(v))
+		if v := s.cfg.Vault; s.foreign {
+			k.otherVaultsErr = errors.Join(k.otherVaultsErr, fmt.Errorf("%s uses a different Vault (%s, %s), whose keys were not changed; "+
+				"to revoke them, run the command with only that configuration", s.path, v.Address, cli.DescribeNamespace(v)))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// hasUsedAny reports whether a site's replicas have recorded any of kids.
+func hasUsedAny(ctx context.Context, cfg *config.Config, state *redisstate.State, kids []string) bool {
+	for _, ring := range cfg.RingNames() {
+		recorded, _ := state.KIDs.Load(ctx, ring) // empty on error
+		for _, kid := range recorded {
+			if slices.Contains(kids, kid) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (k *keysSession) closeOtherSites() {
 	for _, s := range k.otherSites {
 		_ = s.Redis.Close()
 	}
-	k.otherSites = nil
+	k.otherSites, k.otherVaultsErr = nil, nil
 }
 
 // sites returns this site, and the other sites whose revocation lists were updated.

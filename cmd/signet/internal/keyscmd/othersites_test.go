@@ -1,6 +1,8 @@
 package keyscmd
 
 import (
+	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +13,7 @@ import (
 
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // A later write that succeeds must not hide that the site still accepts a key.
@@ -62,6 +65,29 @@ func TestKeysRevokeWarnsIfNoReplicaUsesRedis(t *testing.T) {
 					t.Errorf("site %d: got %q, want a warning: %t", i+1, stderr, !c.used[i])
 				}
 			}
+		})
+	}
+}
+
+// A performance secondary has another address, but the same keys.
+func TestKeysRevokeWithSiteAtAnotherAddress(t *testing.T) {
+	for name, code := range map[string]int{"same keys": clitest.ExitOK, "other keys": clitest.ExitFailed} {
+		t.Run(name, func(t *testing.T) {
+			f := newKeysFixture(t) // the second site
+			f.RecordKID(t)
+			vault := f.Vault
+			if code == clitest.ExitFailed {
+				vault, _ = clitest.FakeTransit(t)
+				vault.CreateKey("es", "ecdsa-p256")
+			}
+			first := httptest.NewServer(vault)
+			t.Cleanup(first.Close)
+			text := strings.ReplaceAll(string(testutil.ReadFile(t, f.Config)), f.Redis.Addr(), miniredis.RunT(t).Addr())
+			text = regexp.MustCompile(`address: http.*`).ReplaceAllString(text, "address: "+first.URL)
+
+			_, stderr := f.runKeys(t, code, []string{"revoke", "--yes", "--all", "--config", testutil.TempFile(t, "first.yaml", text)})
+
+			expect.Equal(t, "names the other Vault", strings.Contains(stderr, "different Vault"), code == clitest.ExitFailed)
 		})
 	}
 }
