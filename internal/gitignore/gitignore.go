@@ -61,3 +61,19 @@ func Add(dir string, names ...string) error {
 	_, err = f.WriteString(missing)
 	return errors.Join(err, f.Close())
 }
+
+// InWorkTree reports whether dir is in a Git working tree.
+func InWorkTree(dir string) bool {
+	// Unlike filepath.Dir, ".." leads to the parent that Git sees, even from a link.
+	for {
+		if _, err := os.Lstat(dir + "/.git"); err == nil {
+			return true
+		}
+		info, err := os.Stat(dir)
+		dir += "/.."
+		parent, parentErr := os.Stat(dir)
+		if err != nil || parentErr != nil || os.SameFile(info, parent) {
+			return false
+		}
+	}
+}

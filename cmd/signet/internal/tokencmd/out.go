@@ -1,16 +1,20 @@
 package tokencmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"signet/cmd/signet/internal/cli"
+	"signet/internal/gitignore"
 	"signet/internal/regularfile"
 )
 
@@ -25,6 +29,10 @@ func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 	out, err := cli.OutputPath(out)
 	if err != nil {
 		return fmt.Errorf("--out: %w", err)
+	}
+
+	if err := keepOutOfGit(out); err != nil {
+		return fmt.Errorf("--out: adding the file to its directory's .gitignore: %w", err)
 	}
 
 	ctx := cmd.Context()
@@ -57,6 +65,18 @@ func keepFresh(cmd *cobra.Command, r *tokenRequest, out string) error {
 			return nil
 		}
 	}
+}
+
+// keepOutOfGit adds the file at path to its directory's .gitignore. It does so only in a working
+// tree, because a directory such as /run or /dev is no place for that file.
+func keepOutOfGit(path string) error {
+	dir, name := filepath.Split(path)
+	dir = cmp.Or(dir, ".")
+	info, err := os.Stat(path)
+	if special := err == nil && !info.Mode().IsRegular(); special || !gitignore.InWorkTree(dir) {
+		return nil
+	}
+	return gitignore.Add(dir, name)
 }
 
 // writeToken requests a token and writes it to the file named by out. It does not add a

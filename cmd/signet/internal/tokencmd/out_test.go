@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"signet/cmd/signet/internal/clitest"
+	"signet/internal/gitignore"
 	"signet/testutil"
 )
 
@@ -70,5 +71,24 @@ func TestTokenOutWritesToPipe(t *testing.T) {
 
 	if got, err := io.ReadAll(r); string(got) != "fresh" {
 		t.Errorf("got %q, %v; want the fresh token", got, err)
+	}
+}
+
+func TestTokenOutStaysOutOfGit(t *testing.T) {
+	t.Parallel()
+	for marker, want := range map[string]string{".git": "/token\n", "other": ""} {
+		dir := filepath.Join(clitest.NewDir(t, map[string]string{marker: ""}), "run")
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if marker != ".git" && gitignore.InWorkTree(dir) {
+			continue // TMPDIR is in a repository
+		}
+
+		writeOneToken(t, filepath.Join(dir, "token"))
+
+		if got, _ := os.ReadFile(filepath.Join(dir, ".gitignore")); string(got) != want {
+			t.Errorf("below %s: got the .gitignore %q, want %q", marker, got, want)
+		}
 	}
 }
