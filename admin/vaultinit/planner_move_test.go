@@ -262,11 +262,12 @@ func TestKeyOperatorPolicyFollowsMove(t *testing.T) {
 				f.moveEngine("crypto")
 			}
 
-			out := mustRun(t, f, func(cfg *vaultinit.Config) {
+			out, err := run(t, f, func(cfg *vaultinit.Config) {
 				withRings("a hs")(cfg)
 				cfg.Mount, cfg.NewKeys = "crypto", c.newKeys
 			})
 
+			expect.Equal(t, "failed", err != nil, c.newKeys && !c.follows)
 			if c.follows {
 				text = moved(text)
 			}
@@ -333,4 +334,22 @@ func TestRenamedMACKeyIsNotMistakenForAMove(t *testing.T) {
 			expect.Equal(t, "type of the new MAC key", f.stored["transit/keys/"+renamed]["type"], "hmac")
 		})
 	}
+}
+
+func TestStopsIfDeploymentHasLostEveryKey(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	mustRun(t, f, nil)
+	f.stored[logHead] = map[string]any{"data": map[string]any{}}
+	for path := range f.stored {
+		if strings.HasPrefix(path, "transit/keys/") {
+			delete(f.stored, path)
+		}
+	}
+
+	_, err := run(t, f, nil)
+
+	wantError(t, err, "--new-keys")
+	wantWrites(t, f)
+	mustRun(t, f, func(c *vaultinit.Config) { c.NewKeys = true })
 }

@@ -6,6 +6,7 @@ import (
 
 	"signet/admin/vaultinit"
 	"signet/signer"
+	"signet/testutil/expect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaultapi"
 )
@@ -40,7 +41,8 @@ path "transit/keys/web/*" {}
 			t.Parallel()
 			f := newFakeVault()
 			f.stored[keyOperatorPath] = map[string]any{"policy": c.policy}
-			out := mustRun(t, f, nil)
+			out, err := run(t, f, nil)
+			expect.Equal(t, "failed", err != nil, strings.Contains(c.wantNote, "legacy"))
 			if got := f.stored[keyOperatorPath]["policy"]; got != c.policy {
 				t.Errorf("the policy was overwritten with %s", got)
 			}
@@ -126,7 +128,8 @@ func TestKeyOperatorPolicyGrowsWithNewRings(t *testing.T) {
 			edited := c.edit(stored())
 			f.stored[keyOperatorPath]["policy"] = edited
 
-			out := mustRun(t, f, withRings(c.rings))
+			out, err := run(t, f, withRings(c.rings))
+			expect.Equal(t, "failed", err != nil, strings.Contains(c.lacks, "b")) // only b is new
 			if c.lacks != "" {
 				if stored() != edited || !strings.Contains(out, "lacks rules for "+c.lacks+":") {
 					t.Errorf("want an unchanged policy that lacks rules for %s, got:\n%s\n%s", c.lacks, out, stored())
@@ -154,7 +157,8 @@ func TestKeyOperatorPolicyKeepsItsRestrictions(t *testing.T) {
 			mustRun(t, f, withRings("a"))
 			f.stored[keyOperatorPath][field] = value
 			before := f.stored[keyOperatorPath]["policy"]
-			out := mustRun(t, f, withRings("a b"))
+			out, err := run(t, f, withRings("a b"))
+			wantError(t, err, "cannot revoke the keys of b")
 			if f.stored[keyOperatorPath]["policy"] != before || !strings.Contains(out, "lacks rules for b:") {
 				t.Errorf("want an unchanged policy that lacks rules for b, got:\n%s", out)
 			}

@@ -1,6 +1,8 @@
 package vaultinit_test
 
 import (
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"os"
 	"path/filepath"
 	"strings"
@@ -32,7 +34,7 @@ const storingCLI = `vault() (
     *) [ -e "$file" ] || { echo "No value found at $path" >&2; exit 2; }
        [ "$verb" != list ] || printf 'Keys\n----\naccessor\n'
        [ -z "$field" ] || sed -n "s/^$field=//p" "$file" | tail -1 |
-         case $field in bound_service_*) sed 's/.*/[&]/' ;; *) grep . ;; esac ;;
+         case $field in bound_service_* | allowed_*) sed 's/.*/[&]/' ;; *) grep . ;; esac ;;
   esac
 )
 exec 2>&1
@@ -235,14 +237,14 @@ func TestLaterTicketExtendsKeyOperatorPolicy(t *testing.T) {
 	rule := func(path string) string { return "path \"" + path + "\" {\n  capabilities = [\"deny\"]\n}\n" }
 	for name, c := range map[string]struct {
 		old, new, setting string
-		extended          bool
+		extended, fails   bool
 	}{
 		"unedited":        {extended: true},
 		"comment":         {old: "# Ring", new: "# Our ring", extended: true},
 		"former ring":     {old: "# Ring", new: rule("transit/keys/old") + "# Ring", extended: true},
-		"edited rule":     {old: `["update"]`, new: `["deny"]`},
+		"edited rule":     {old: `["update"]`, new: `["deny"]`, fails: true},
 		"wildcard denial": {old: "# Ring", new: rule("transit/keys/+/trim") + "# Ring"},
-		"expiration":      {setting: "expiration=2030-01-01T00:00:00Z"},
+		"expiration":      {setting: "expiration=2030-01-01T00:00:00Z", fails: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -252,12 +254,14 @@ func TestLaterTicketExtendsKeyOperatorPolicy(t *testing.T) {
 			testutil.WriteIn(t, string(v), "policy_signet-key-operator", before)
 			v.set(t, "sys/policies/acl/signet-key-operator", c.setting)
 
-			// The ring must still count as new after a failure.
-			v.run(t, "policy write signet-keeper *", rings("web", "api"))
+			if c.extended { // the ring must still count as new after a failure
+				v.run(t, "policy write signet-keeper *", rings("web", "api"))
+			}
 			out, failed := v.run(t, "", rings("web", "api"))
 
 			added, kept := strings.CutPrefix(v.get(policy), before)
-			expect.Equal(t, "failed", failed, false)
+			expect.Equal(t, "failed", failed, c.fails)
+			expect.Equal(t, "extends the issuer's policy", strings.Contains(v.get("policy/signet-issuer"), "keys/api"), true)
 			expect.Equal(t, "keeps the policy's text", kept, true)
 			expect.Equal(t, "new rules", strings.Count(added, "path "), map[bool]int{true: 4}[c.extended])
 			expect.Equal(t, "names the file to apply", strings.Contains(out, "signet-key-operator.hcl"), !c.extended)
@@ -274,5 +278,64 @@ func TestTicketStopsAtIgnoredNamespace(t *testing.T) {
 		_, failed := v.run(t, "", func(c *vaultinit.Config) { c.Namespace = "org/team" })
 
 		expect.Equal(t, "failed with "+health, failed, want)
+	}
+}
+
+func TestTicketStopsIfKeysHaveMoved(t *testing.T) {
+	t.Parallel()
+	for _, newKeys := range []bool{false, true} {
+		v := ticketVault(t.TempDir())
+		v.run(t, "")
+		v.set(t, logHead)
+		for _, key := range []string{"web", "signet-refresh"} {
+			if err := os.Remove(filepath.Join(string(v), "transit_keys_"+key)); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		out, failed := v.run(t, "", func(c *vaultinit.Config) { c.NewKeys = newKeys })
+
+		expect.Equal(t, "failed", failed, !newKeys)
+		expect.Equal(t, "writes", strings.Contains(out, "wrote "), newKeys)
+	}
+}
+
+func TestTicketRenamesEveryKey(t *testing.T) {
+	t.Parallel()
+	v := ticketVault(t.TempDir())
+	v.run(t, "")
+	v.set(t, logHead)
+
+	_, failed := v.run(t, "", rings("web-2"), func(c *vaultinit.Config) { c.MACKey, c.NarrowPolicies = "signet-refresh-2", true })
+
+	expect.Equal(t, "failed", failed, false)
+}
+
+func TestTicketKeepsTheCAOfACertRole(t *testing.T) {
+	t.Parallel()
+	ca := newCA(t)
+	client := newCertificate(t, &x509.Certificate{Subject: pkix.Name{CommonName: "app"}}, &ca).text
+	for name, c := range map[string]struct {
+		names, file string
+		refused     bool
+	}{
+		"without the CA":          {names: "app", file: client, refused: true},
+		"with the CA":             {names: "app", file: client + ca.text},
+		"role that never had one": {file: client},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			v := ticketVault(t.TempDir())
+			v.set(t, "auth/cert/certs/signet-issuer", "certificate=old", "token_ttl=300", "token_max_ttl=600", "allowed_common_names="+c.names)
+			script := ticket(t, func(cfg *vaultinit.Config) {
+				cfg.Issuer, cfg.Keeper = vaultspec.Login{Method: vaultspec.Cert, Bound: c.file}, vaultspec.Login{}
+			})
+
+			out, failed := runDenied(t, string(v), "", "REBIND=true\n"+storingCLI+script, "sh")
+
+			expect.Equal(t, "failed", failed, c.refused)
+			expect.Equal(t, "writes", strings.Contains(out, "wrote "), !c.refused)
+			expect.Equal(t, "asks for the CA", strings.Contains(out, "includes the CA"), c.refused)
+		})
 	}
 }

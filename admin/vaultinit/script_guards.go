@@ -108,6 +108,9 @@ func (r *report) guards(c *Config, policyFiles []string) {
 		r.script("owns_key " + transit.Paths{Mount: c.Mount}.Key(key.Name))
 	}
 
+	if !c.NewKeys {
+		r.moveGuard(c)
+	}
 	if !c.NarrowPolicies {
 		prefix := `""`
 		if c.NewKeys {
@@ -118,6 +121,21 @@ func (r *report) guards(c *Config, policyFiles []string) {
 		r.script("keeps_rules " + c.Name.Issuer() + " " + prefix + "\nkeeps_rules " + c.Name.Keeper() + " " + prefix)
 	}
 	r.bindingGuards(c)
+}
+
+// moveGuard prints a check that a deployment which has run still has one of its keys at the
+// configured mount. After an export, every key may have a new name, which the stored policy lacks.
+func (r *report) moveGuard(c *Config) {
+	r.script("\n# New keys in place of moved ones would log out all users.")
+	r.script(`case $issuer_policy in` + "\n" + `*/keys/` + c.MACKey + `\"*) ;;` + "\n*) false ;;\nesac &&\n$has_run && {")
+	for _, key := range c.Keys() {
+		r.script("found read " + transit.Paths{Mount: c.Mount}.Key(key.Name) + " ||")
+	}
+	r.line(`refuse "This deployment has run, but all of its keys are missing." \
+  "If their engine has moved, correct vault.transit_mount. Only if" \
+  "they are lost, ask for a script from:" \
+  "  signet vault init --dry-run --new-keys"
+}`)
 }
 
 // nameGuard prints the shell's version of [planner.checkSharing].

@@ -1,9 +1,6 @@
 package vaultinit
 
-import (
-	"fmt"
-	"strings"
-)
+import "fmt"
 
 // extendsPolicy defines the shell's version of [planner.keyOperatorStep]. Its arguments are the
 // policy's name, the log's path and the rings. A ring is new if the issuer's stored policy lacks it.
@@ -39,13 +36,35 @@ extends_policy() (
     vault policy write "$name" "$name.hcl"
 )`
 
+// notesUnrevocable defines a shell function that adds to $unrevocable each new ring that a stored
+// policy lacks. Its arguments are the policy's name, the transit mount and the rings. It assumes
+// that any wildcard in the mount covers the ring.
+const notesUnrevocable = `notes_unrevocable() {
+  out=$(get policy read "$1" 2> /dev/null) || return 0
+  mount=$2; shift 2
+  for ring; do
+    case $issuer_policy in *"/keys/$ring\""*) continue; esac
+    printf '%s\n' "$out" |
+      grep -Eq "\"$mount/(keys/$ring\"|[^\"]*[*+])" ||
+      unrevocable="$unrevocable $ring"
+  done
+}
+unrevocable=`
+
+// failIfUnrevocable follows the script's other commands, because the service can run anyway.
+const failIfUnrevocable = `if [ -n "$unrevocable" ]; then
+  echo "The key operator policy lacks rules for:$unrevocable" >&2
+  exit 1
+fi`
+
 // keyOperatorCommand returns the command that creates or extends the key operator's policy. The
 // script continues without that policy, because the service does not need it.
 func (c *Config) keyOperatorCommand() string {
-	args := []string{c.Name.KeyOperator(), "'" + c.LogSecrets() + "'"}
+	var rings string
 	for _, ring := range c.Rings {
-		args = append(args, ring.Name)
+		rings += " " + ring.Name
 	}
-	return extendsPolicy + "\n" + wrapScript(fmt.Sprintf("extends_policy %s ||\n"+
-		"echo Skipped %s.hcl. Operators need its rules to revoke keys, so add any that the policy lacks. >&2", strings.Join(args, " "), args[0]))
+	return extendsPolicy + "\n" + notesUnrevocable + "\n" + wrapScript(fmt.Sprintf("extends_policy %[1]s '%[2]s'%[4]s || {\n"+
+		"echo Skipped %[1]s.hcl. Operators need its rules to revoke keys, so add any that the policy lacks. >&2\n"+
+		"notes_unrevocable %[1]s %[3]s%[4]s\n}", c.Name.KeyOperator(), c.LogSecrets(), c.Mount, rings))
 }

@@ -24,6 +24,20 @@ const keepsWorkload = `keeps_workload() {
   done
 }`
 
+// keepsCA defines the shell's version of the check for a lost CA in [planner.checkKeptNames]. The
+// shell cannot verify a signature, but Signet gives a role allowed names only together with a CA.
+const keepsCA = `keeps_ca() {
+  case $rebind in *" $1 "*) ;; *) return; esac
+  for field in common_names dns_sans uri_sans; do
+    got=$(get read -field="allowed_$field" "$1" 2> /dev/null)
+    case $got in "["?*"]")
+      refuse "$1 would accept only one certificate," \
+        "which locks out other hosts and renewed certificates. Ask" \
+        "for a script from a PEM file that includes the CA."
+    esac
+  done
+}`
+
 // repairsRole defines the shell's version of [mergeRole]. Its arguments are a role's path, its two
 // default lifetimes, and its other fixed fields. It fails if the whole role must be written, with the
 // lifetimes that it leaves in $ttl and $max_ttl. It does not write a correct role, because the audit
@@ -71,6 +85,9 @@ func (r *report) bindingGuards(c *Config) {
 		}
 		if len(lines) > 0 {
 			checks = append(checks, hereDocument("keeps_workload "+id.Login.Role(id.Policy), strings.Join(lines, "\n"), ""))
+		}
+		if client := id.Login.Certificate(); client != nil && !hasIssuerOf(client, body) {
+			checks = append(checks, keepsCA, wrapScript("keeps_ca "+id.Login.Role(id.Policy)))
 		}
 	}
 
