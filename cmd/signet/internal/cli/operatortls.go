@@ -18,7 +18,7 @@ func operatorTLS(t config.VaultTLS) (config.VaultTLS, error) {
 	t.ServerName = cmp.Or(envvar.VaultTLSServerName.Get(), t.ServerName)
 	cert, key := envvar.VaultClientCert.Get(), envvar.VaultClientKey.Get()
 	if (cert == "") != (key == "") {
-		return t, errors.New("set both VAULT_CLIENT_CERT and VAULT_CLIENT_KEY, or neither")
+		return t, fmt.Errorf("set both %s and %s, or neither", envvar.VaultClientCert, envvar.VaultClientKey)
 	}
 	if cert == "" {
 		return t, nil

@@ -77,3 +77,13 @@ func TestConflictingVariablesStopOperatorCommands(t *testing.T) {
 		})
 	}
 }
+
+func TestIncompleteClientCertificateNamesOpenBaoVariable(t *testing.T) {
+	t.Setenv("BAO_CLIENT_CERT", "client.pem")
+
+	_, err := operatorTLS(config.VaultTLS{})
+
+	if err == nil || !strings.Contains(err.Error(), "BAO_CLIENT_CERT") {
+		t.Errorf("got %v, want an error that names BAO_CLIENT_CERT", err)
+	}
+}
