@@ -1,6 +1,9 @@
 package vaultinit
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // extendsPolicy defines the shell's version of [planner.keyOperatorStep]. Its arguments are the
 // policy's name, the log's path and the rings. A ring is new if the issuer's stored policy lacks it.
@@ -60,11 +63,11 @@ fi`
 // keyOperatorCommand returns the command that creates or extends the key operator's policy. The
 // script continues without that policy, because the service does not need it.
 func (c *Config) keyOperatorCommand() string {
-	var rings string
+	var rings []string
 	for _, ring := range c.Rings {
-		rings += " " + ring.Name
+		rings = append(rings, ring.Name)
 	}
-	return extendsPolicy + "\n" + notesUnrevocable + "\n" + wrapScript(fmt.Sprintf("extends_policy %[1]s '%[2]s'%[4]s || {\n"+
+	return extendsPolicy + "\n" + notesUnrevocable + "\n" + wrapScript(fmt.Sprintf("extends_policy %[1]s '%[2]s' %[4]s || {\n"+
 		"echo Skipped %[1]s.hcl. Operators need its rules to revoke keys, so add any that the policy lacks. >&2\n"+
-		"notes_unrevocable %[1]s %[3]s%[4]s\n}", c.Name.KeyOperator(), c.LogSecrets(), c.Mount, rings))
+		"notes_unrevocable %[1]s %[3]s %[4]s\n}", c.Name.KeyOperator(), c.LogSecrets(), c.Mount, strings.Join(rings, " ")))
 }
