@@ -32,6 +32,9 @@ type Report struct {
 
 	// Rings maps each configured ring to the kids that verify tokens.
 	Rings map[string][]string `json:"rings"`
+	// JWKS holds the published kids. They can include keys of no ring: those in keys.cache_file
+	// until Vault responds, and a former issuer's.
+	JWKS []string `json:"jwks,omitempty"`
 	// MACKey is the name of the transit key for refresh tokens.
 	MACKey string `json:"mac_key"`
 	// Profiles maps each JWT profile to its key.

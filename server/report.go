@@ -19,6 +19,7 @@ func (s *service) runReports(ctx context.Context) error {
 			PID:      os.Getpid(),
 			Version:  s.version,
 			Rings:    s.ringKIDs(),
+			JWKS:     s.publishedKIDs(),
 			MACKey:   s.cfg.Refresh.MACKey,
 			Profiles: s.profileKeys(),
 			Clients:  digester.Digests(),
@@ -47,6 +48,13 @@ func (s *service) ringKIDs() map[string][]string {
 		}
 	}
 	return rings
+}
+
+func (s *service) publishedKIDs() (kids []string) {
+	for _, key := range s.keySet().Keys {
+		kids = append(kids, key.KID)
+	}
+	return kids
 }
 
 func (s *service) profileKeys() map[string]redisstate.ProfileKey {

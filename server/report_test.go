@@ -2,19 +2,41 @@ package server
 
 import (
 	"context"
+	"crypto/ed25519"
 	"log/slog"
 	"os"
 	"testing"
 	"time"
 
 	"signet/redisstate"
+	"signet/signer"
 	"signet/testutil"
 	"signet/testutil/expect"
+	"signet/vaultkeys"
+	"signet/vaultkeys/keycache"
 )
+
+// cacheKey gives s a keys.cache_file with a new key, and returns the key's kid.
+func cacheKey(t *testing.T, s *service) string {
+	t.Helper()
+	public := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)).Public()
+	kid, err := vaultkeys.Thumbprint(public)
+	if err != nil {
+		t.Fatal(err)
+	}
+	jwks, _, err := vaultkeys.MarshalJWKS([]signer.Key{{KID: kid, Algorithm: signer.EdDSA, Public: public}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	s.cache = keycache.Open(keycache.Config{Path: testutil.TempFile(t, "cache.json", string(jwks)), Rings: s.rings, Logger: s.logger})
+	return kid
+}
 
 func TestReplicaReportsItsClientsWithoutVault(t *testing.T) {
 	t.Parallel()
 	s := assembleReplica(t, slog.New(slog.DiscardHandler), "")
+	cachedKID := cacheKey(t, s)
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.runReports(ctx) }()
@@ -41,4 +63,5 @@ func TestReplicaReportsItsClientsWithoutVault(t *testing.T) {
 	expect.Equal(t, "version", got.Version, "dev")
 	expect.Equal(t, "MAC key", got.MACKey, "signet-refresh")
 	expect.Equal(t, "rings", got.Rings, map[string][]string{"signet-es256": {}})
+	expect.Equal(t, "JWKS", got.JWKS, []string{cachedKID})
 }

@@ -58,7 +58,7 @@ func (c *Comparison) Using(kids []string) string {
 
 func (r *Replica) mayUse(kid string) bool {
 	damaged := r.Rings == nil
-	return damaged || slices.Contains(r.KIDs(), kid)
+	return damaged || slices.Contains(r.KIDs(), kid) || slices.Contains(r.JWKS, kid)
 }
 
 // KIDs returns the kids of the replica's rings and profiles.

@@ -30,6 +30,7 @@ func TestAwaitDrop(t *testing.T) {
 	limits := replicas.Limits{Incomplete: 13 * time.Second, Using: 40 * time.Second}
 	dropped := []redisstate.Report{{Name: "app1", Rings: map[string][]string{"es": {"new"}}}}
 	inRing := []redisstate.Report{{Name: "app1", Rings: map[string][]string{"es": {"new", "revoked"}}}}
+	inJWKS := []redisstate.Report{{Name: "app1", Rings: map[string][]string{"es": {}}, JWKS: []string{"revoked"}}}
 	inProfile := []redisstate.Report{{Name: "app1", Rings: map[string][]string{}, Profiles: map[string]redisstate.ProfileKey{"bot": {KID: "revoked"}}}}
 
 	for name, c := range map[string]struct {
@@ -41,6 +42,7 @@ func TestAwaitDrop(t *testing.T) {
 		"dropped later":    {source: changingSource{before: inRing, after: dropped, changeAt: 20 * time.Second}, waited: 20 * time.Second},
 		"kept in a ring":   {source: changingSource{after: inRing}, waited: limits.Using, using: "app1"},
 		"kept in profile":  {source: changingSource{after: inProfile}, waited: limits.Using, using: "app1"},
+		"kept in the JWKS": {source: changingSource{after: inJWKS}, waited: limits.Using, using: "app1"},
 		"damaged report":   {source: changingSource{after: []redisstate.Report{{Name: "app1"}}}, waited: limits.Using, using: "app1"},
 		"no reports":       {waited: limits.Incomplete},
 		"reports are back": {source: changingSource{after: inRing, changeAt: 2 * time.Second}, waited: limits.Using, using: "app1"},
