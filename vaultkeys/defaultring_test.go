@@ -10,6 +10,7 @@ import (
 	"signet/signer"
 	"signet/testutil/expect"
 	"signet/vaultkeys"
+	"signet/vaultkeys/transitparams"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -87,12 +88,14 @@ func TestDefaultRing(t *testing.T) {
 				clock.Advance(s.after)
 				if s.rings != "" {
 					d = newDefaultRing(t, clock.Now, store, s.rings)
+					if d.Name() != s.want {
+						t.Fatalf("step %d: got %s at startup, want %s", i, d.Name(), s.want)
+					}
 				}
 
-				beforeRun := d.Name()
 				runOnce(t, d)
-				if beforeRun != s.want || d.Name() != s.want {
-					t.Fatalf("step %d: got %s and then %s, want %s", i, beforeRun, d.Name(), s.want)
+				if d.Name() != s.want {
+					t.Fatalf("step %d: got %s, want %s", i, d.Name(), s.want)
 				}
 			}
 		})
@@ -108,6 +111,83 @@ func TestRingWaitsFromItsPublication(t *testing.T) {
 	runOnce(t, d)
 
 	expect.Equal(t, "default ring", d.Name(), "a")
+}
+
+func TestRingWaitsForEveryReplica(t *testing.T) {
+	t.Parallel()
+	clock, store := newClock(), &fakeRingStore{}
+	start := func(rings string) *vaultkeys.DefaultRing {
+		d := newDefaultRing(t, clock.Now, store, rings)
+		runOnce(t, d)
+		return d
+	}
+	after := func(elapsed time.Duration, replicas ...*vaultkeys.DefaultRing) (names string) {
+		clock.Advance(elapsed)
+		for _, d := range replicas {
+			runOnce(t, d)
+			names += d.Name()
+		}
+		return names
+	}
+
+	old, first, second := start("a"), start("b a"), start("b a")
+	expect.Equal(t, "while a replica lacks the ring", after(publishDelay, old, first, second), "aaa")
+	expect.Equal(t, "just before the delay has passed again", after(publishDelay-time.Second, second, first), "aa")
+
+	store.err = errors.New("down")
+	expect.Equal(t, "without the record", after(time.Second, first, second), "aa")
+	store.err = nil
+	expect.Equal(t, "with the record", after(0, first, second), "bb")
+	expect.Equal(t, "after an old replica has returned", after(0, old, first, second), "abb")
+}
+
+// A replica that still has the exported key's ring must not hand the default back to the ring that
+// had it before.
+func TestExportedKeyIsReplacedDuringRollingRestart(t *testing.T) {
+	t.Parallel()
+	clock, store := newClock(), &fakeRingStore{name: "other"}
+	old := newDefaultRing(t, clock.Now, store, "a other")
+	runOnce(t, old)
+	clock.Advance(publishDelay)
+	runOnce(t, old)
+
+	for range 2 {
+		d := newDefaultRing(t, clock.Now, store, "a2 other")
+		runOnce(t, d)
+		runOnce(t, old)
+		runOnce(t, d)
+		runOnce(t, old)
+		expect.Equal(t, "default ring", d.Name(), "a2")
+	}
+}
+
+func TestDefaultRingWithoutRedis(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		second      signer.Algorithm
+		gap, waited time.Duration // from the second key's creation to the first key's, and then to now
+		want        string
+	}{
+		"added at the top":   {second: signer.ES256, gap: publishDelay, waited: publishDelay - time.Second, want: "second"},
+		"old enough":         {second: signer.ES256, gap: publishDelay, waited: publishDelay, want: "first"},
+		"first installation": {second: signer.ES256, want: "first"},
+		"another algorithm":  {second: signer.ES384, gap: publishDelay, want: "first"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t, nil, ring("second", c.second))
+			f.Advance(c.gap)
+			f.vault.CreateKey("first", transitparams.Of(signer.ES256, 0).KeyType)
+			f.Advance(c.waited)
+			f = newReplica(f.Clock, f.vault, nil, []vaultkeys.RingConfig{ring("first", signer.ES256), ring("second", c.second)})
+			d := vaultkeys.NewDefaultRing(f.rings, &fakeRingStore{err: errors.New("down")})
+
+			d.Load(t.Context())
+			f.load(t)
+
+			expect.Equal(t, "default ring", d.Name(), c.want)
+		})
+	}
 }
 
 func TestDefaultRingDuringRedisFaults(t *testing.T) {
