@@ -6,6 +6,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"math/big"
 	"net/url"
 	"slices"
@@ -196,6 +197,13 @@ func TestWorkloads(t *testing.T) {
 			mustRun(t, f, withIssuer(""))
 			wantWrites(t, f, c.rolePrefix+"issuer")
 			wantRole()
+
+			if method == vaultspec.JWT { // Vault resets this field in every write that omits it
+				maps.Copy(f.stored[c.rolePrefix+"issuer"], map[string]any{"token_no_default_policy": false, "bound_claims_type": "glob"})
+				mustRun(t, f, withIssuer(""))
+				wantWrites(t, f, c.rolePrefix+"issuer")
+				expect.Equal(t, "bound_claims_type", f.stored[c.rolePrefix+"issuer"]["bound_claims_type"], any("glob"))
+			}
 
 			// The keeper's workload must differ from the issuer's.
 			withKeeper := func(workload string) func(*vaultinit.Config) {

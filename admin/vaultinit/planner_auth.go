@@ -154,8 +154,8 @@ func (p *planner) roleStep(ctx context.Context, id vaultspec.Identity) (step, er
 
 // mergeRole copies the operator's customizations from the stored role into the desired
 // role, and reports whether the two still differ. It copies token_ttl, a shorter
-// token_max_ttl, and any field that the desired role leaves unset, such as the workload
-// binding.
+// token_max_ttl, [vaultspec.ClaimsType], and any field that the desired role leaves unset,
+// such as the workload binding.
 func mergeRole(role, stored map[string]any) (differs bool) {
 	maxTTL := toSeconds(role["token_max_ttl"])
 	if storedMaxTTL := toSeconds(stored["token_max_ttl"]); storedMaxTTL != 0 {
@@ -164,6 +164,9 @@ func mergeRole(role, stored map[string]any) (differs bool) {
 	ttl := cmp.Or(toSeconds(stored["token_ttl"]), toSeconds(role["token_ttl"]))
 	role["token_max_ttl"] = maxTTL
 	role["token_ttl"] = min(ttl, maxTTL) // Vault rejects token_ttl > token_max_ttl
+	if stored[vaultspec.ClaimsType] == "glob" {
+		role[vaultspec.ClaimsType] = "glob"
+	}
 
 	for field, value := range role {
 		if vaultspec.IsUnset(value) {

@@ -65,6 +65,24 @@ func TestNamedDeployment(t *testing.T) {
 	}
 }
 
+// A repair of a JWT role resends bound_claims_type, which Vault would otherwise reset.
+func TestRepairOfJWTRoleBeforeFirstSignature(t *testing.T) {
+	role := vaultspec.Roles(vaultspec.Spec{Issuer: vaultspec.Login{Method: vaultspec.JWT, Bound: "app", Audience: "vault"}})[0]
+	role.Body["bound_claims_type"] = "glob"
+	forEachForm(t, func(t *testing.T, form logForm) {
+		w := newWorld(form)
+		w.start("r1")
+		oneRequest("update", role.Path, role.Body)(w)
+		w.advance(time.Minute)
+		w.issueTokens("r1", ring, 1)
+		w.advance(time.Minute)
+
+		cfg := w.config()
+		cfg.Roles = vaultspec.Roles(vaultspec.Spec{Issuer: vaultspec.Login{Method: vaultspec.JWT}})
+		compare(t, cfg, t.TempDir()).wantKinds(t, "repair")
+	})
+}
+
 // It is legitimate to enable two audit devices and run `signet vault init` before the first
 // signature. If the earliest records are missing, there is no way to tell which signature
 // was the first, so the result is inconclusive.
