@@ -40,12 +40,16 @@ const keepsCA = `keeps_ca() {
 
 // repairsRole defines the shell's version of [mergeRole]. Its arguments are a role's path, its two
 // default lifetimes, and its other fixed fields. It fails if the whole role must be written, with the
-// lifetimes that it leaves in $ttl and $max_ttl. It does not write a correct role, because the audit
-// reports writes that it cannot verify.
+// lifetimes that it leaves in $ttl and $max_ttl, and with [vaultspec.ClaimsType] if it sets $glob. It
+// does not write a correct role, because the audit reports writes that it cannot verify.
 const repairsRole = `# Corrects a role if it exists, and keeps shorter lifetimes.
 repairs_role() {
-  role=$1 ttl=$2 max_ttl=$3; shift 3
+  role=$1 ttl=$2 max_ttl=$3 glob=; shift 3
   found read "$role" || return 1
+  case $* in *role_type=jwt*)
+    found read -field=bound_claims_type "$role" || return 1
+    [ "$out" != glob ] || glob=true
+  esac
   found read -field=token_max_ttl "$role" || return 1
   [ "$out" -eq 0 ] || [ "$out" -gt "$max_ttl" ] || max_ttl=$out
   found read -field=token_ttl "$role" || return 1
@@ -56,7 +60,7 @@ repairs_role() {
   for want; do
     got=$(get read -field="${want%%=*}" "$role" | tr -d '[]')
     [ "$got" != "${want#*=}" ] || continue
-    vault write "$role" "$@" || exit 1
+    vault write "$role" "$@" ${glob:+bound_claims_type=glob} || exit 1
     return
   done
 }`
@@ -111,7 +115,11 @@ func roleCommand(id vaultspec.Identity) (string, error) {
 		}
 	}
 
-	create, err := writeCommand(path, body, ` token_max_ttl="$max_ttl" token_ttl="$ttl"`, orExit)
+	kept := ` token_max_ttl="$max_ttl" token_ttl="$ttl"`
+	if id.Login.Method == vaultspec.JWT {
+		kept += " ${glob:+bound_claims_type=glob}"
+	}
+	create, err := writeCommand(path, body, kept, orExit)
 	return wrapScript(repair+" ||") + "\n" + create, err
 }
 

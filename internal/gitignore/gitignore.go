@@ -20,7 +20,14 @@ var special = regexp.MustCompile(`[\\*?\[ ]`)
 // Missing returns what to append to text, the contents of a .gitignore, so that it ignores the
 // named entries of its directory.
 func Missing(text string, names ...string) string {
-	lines := strings.Split(strings.ReplaceAll(text, "\r", ""), "\n")
+	var lines []string
+	for line := range strings.SplitSeq(strings.ReplaceAll(text, "\r", ""), "\n") {
+		lines = append(lines, line)
+		if strings.HasPrefix(line, "!") { // an exception may undo any line before it
+			lines = nil
+		}
+	}
+
 	var missing string
 	for _, name := range names {
 		// The pattern has no trailing slash, so that it also matches a link to a directory.

@@ -16,6 +16,9 @@ func TestAdd(t *testing.T) {
 		"no final newline":   {before: "mine", entry: "a", want: "mine\n/a\n"},
 		"present":            {before: "/a\r\n", entry: "a", want: "/a\r\n"},
 		"everything ignored": {before: "*\n", entry: "a", want: "*\n"},
+		"exception to all":   {before: "*\n!*.json\n", entry: "a.json", want: "*\n!*.json\n/a.json\n"},
+		"later exception":    {before: "/a\n!a\n", entry: "a", want: "/a\n!a\n/a\n"},
+		"earlier exception":  {before: "!a\n/a\n", entry: "a", want: "!a\n/a\n"},
 		"special characters": {entry: "[a] *", want: `/\[a]\ \*` + "\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
