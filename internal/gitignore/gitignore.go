@@ -28,19 +28,19 @@ func Missing(text string, names ...string) string {
 		}
 	}
 
-	var missing string
+	var missing strings.Builder
 	for _, name := range names {
 		// The pattern has no trailing slash, so that it also matches a link to a directory.
 		pattern := "/" + special.ReplaceAllString(name, `\$0`)
 		if !slices.Contains(lines, pattern) && !slices.Contains(lines, "*") {
-			missing += pattern + "\n"
+			missing.WriteString(pattern + "\n")
 			lines = append(lines, pattern)
 		}
 	}
-	if missing != "" && text != "" && !strings.HasSuffix(text, "\n") {
-		return "\n" + missing
+	if missing.Len() > 0 && text != "" && !strings.HasSuffix(text, "\n") {
+		return "\n" + missing.String()
 	}
-	return missing
+	return missing.String()
 }
 
 // Add makes Git ignore the named entries of dir. It follows no link out of dir, because root may
