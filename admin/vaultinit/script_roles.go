@@ -24,14 +24,32 @@ const keepsWorkload = `keeps_workload() {
   done
 }`
 
+// keepsCA defines the shell's version of the check for a lost CA in [planner.checkKeptNames]. The
+// shell cannot verify a signature, but Signet gives a role allowed names only together with a CA.
+const keepsCA = `keeps_ca() {
+  case $rebind in *" $1 "*) ;; *) return; esac
+  for field in common_names dns_sans uri_sans; do
+    got=$(get read -field="allowed_$field" "$1" 2> /dev/null)
+    case $got in "["?*"]")
+      refuse "$1 would accept only one certificate," \
+        "which locks out other hosts and renewed certificates. Ask" \
+        "for a script from a PEM file that includes the CA."
+    esac
+  done
+}`
+
 // repairsRole defines the shell's version of [mergeRole]. Its arguments are a role's path, its two
 // default lifetimes, and its other fixed fields. It fails if the whole role must be written, with the
-// lifetimes that it leaves in $ttl and $max_ttl. It does not write a correct role, because the audit
-// reports writes that it cannot verify.
+// lifetimes that it leaves in $ttl and $max_ttl, and with [vaultspec.ClaimsType] if it sets $glob. It
+// does not write a correct role, because the audit reports writes that it cannot verify.
 const repairsRole = `# Corrects a role if it exists, and keeps shorter lifetimes.
 repairs_role() {
-  role=$1 ttl=$2 max_ttl=$3; shift 3
+  role=$1 ttl=$2 max_ttl=$3 glob=; shift 3
   found read "$role" || return 1
+  case $* in *role_type=jwt*)
+    found read -field=bound_claims_type "$role" || return 1
+    [ "$out" != glob ] || glob=true
+  esac
   found read -field=token_max_ttl "$role" || return 1
   [ "$out" -eq 0 ] || [ "$out" -gt "$max_ttl" ] || max_ttl=$out
   found read -field=token_ttl "$role" || return 1
@@ -42,7 +60,7 @@ repairs_role() {
   for want; do
     got=$(get read -field="${want%%=*}" "$role" | tr -d '[]')
     [ "$got" != "${want#*=}" ] || continue
-    vault write "$role" "$@" || exit 1
+    vault write "$role" "$@" ${glob:+bound_claims_type=glob} || exit 1
     return
   done
 }`
@@ -72,6 +90,9 @@ func (r *report) bindingGuards(c *Config) {
 		if len(lines) > 0 {
 			checks = append(checks, hereDocument("keeps_workload "+id.Login.Role(id.Policy), strings.Join(lines, "\n"), ""))
 		}
+		if client := id.Login.Certificate(); client != nil && !hasIssuerOf(client, body) {
+			checks = append(checks, keepsCA, wrapScript("keeps_ca "+id.Login.Role(id.Policy)))
+		}
 	}
 
 	if len(checks) > 0 {
@@ -94,7 +115,11 @@ func roleCommand(id vaultspec.Identity) (string, error) {
 		}
 	}
 
-	create, err := writeCommand(path, body, ` token_max_ttl="$max_ttl" token_ttl="$ttl"`, orExit)
+	kept := ` token_max_ttl="$max_ttl" token_ttl="$ttl"`
+	if id.Login.Method == vaultspec.JWT {
+		kept += " ${glob:+bound_claims_type=glob}"
+	}
+	create, err := writeCommand(path, body, kept, orExit)
 	return wrapScript(repair+" ||") + "\n" + create, err
 }
 

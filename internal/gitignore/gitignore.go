@@ -20,20 +20,27 @@ var special = regexp.MustCompile(`[\\*?\[ ]`)
 // Missing returns what to append to text, the contents of a .gitignore, so that it ignores the
 // named entries of its directory.
 func Missing(text string, names ...string) string {
-	lines := strings.Split(strings.ReplaceAll(text, "\r", ""), "\n")
-	var missing string
+	var lines []string
+	for line := range strings.SplitSeq(strings.ReplaceAll(text, "\r", ""), "\n") {
+		lines = append(lines, line)
+		if strings.HasPrefix(line, "!") { // an exception may undo any line before it
+			lines = nil
+		}
+	}
+
+	var missing strings.Builder
 	for _, name := range names {
 		// The pattern has no trailing slash, so that it also matches a link to a directory.
 		pattern := "/" + special.ReplaceAllString(name, `\$0`)
 		if !slices.Contains(lines, pattern) && !slices.Contains(lines, "*") {
-			missing += pattern + "\n"
+			missing.WriteString(pattern + "\n")
 			lines = append(lines, pattern)
 		}
 	}
-	if missing != "" && text != "" && !strings.HasSuffix(text, "\n") {
-		return "\n" + missing
+	if missing.Len() > 0 && text != "" && !strings.HasSuffix(text, "\n") {
+		return "\n" + missing.String()
 	}
-	return missing
+	return missing.String()
 }
 
 // Add makes Git ignore the named entries of dir. It follows no link out of dir, because root may
@@ -60,4 +67,20 @@ func Add(dir string, names ...string) error {
 	}
 	_, err = f.WriteString(missing)
 	return errors.Join(err, f.Close())
+}
+
+// InWorkTree reports whether dir is in a Git working tree.
+func InWorkTree(dir string) bool {
+	// Unlike filepath.Dir, ".." leads to the parent that Git sees, even from a link.
+	for {
+		if _, err := os.Lstat(dir + "/.git"); err == nil {
+			return true
+		}
+		info, err := os.Stat(dir)
+		dir += "/.."
+		parent, parentErr := os.Stat(dir)
+		if err != nil || parentErr != nil || os.SameFile(info, parent) {
+			return false
+		}
+	}
 }
