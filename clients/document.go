@@ -18,8 +18,11 @@ type Document struct {
 
 // ParseDocument parses text as the clients file at path. The path is used only to resolve the
 // paths of key and CA files.
-func ParseDocument(path, text string) *Document {
-	contents, violations := parse(path, []byte(text), Config{}, caReader{})
+func ParseDocument(path, text string) *Document { return ParseCached(nil, path, text) }
+
+// ParseCached is like [ParseDocument], but takes the syntax tree from cache.
+func ParseCached(cache strictyaml.Cache, path, text string) *Document {
+	contents, violations := parse(path, []byte(text), Config{Cache: cache}, caReader{})
 	return &Document{Violations: violations, contents: contents}
 }
 

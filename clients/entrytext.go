@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 
 	"signet/internal/strictyaml"
@@ -59,11 +60,11 @@ func sumEntries(text string) entrySums {
 	for _, it := range joinUnnamed(splitItems(text)) {
 		text := strings.TrimRight(it.text.String(), " \n,]}") // in JSON, these depend on what follows
 		sum := sha256.Sum256([]byte(text))
-		for _, alias := range aliasPattern.FindAllStringSubmatch(text, -1) {
+		for _, alias := range findAll(aliasPattern, text, "*") {
 			sum = joinSums(sum, anchors[alias[1]])
 		}
 
-		for _, anchor := range anchorPattern.FindAllStringSubmatch(text, -1) {
+		for _, anchor := range findAll(anchorPattern, text, "&") {
 			anchors[anchor[1]] = joinSums(anchors[anchor[1]], sum) // the text may be in a comment
 		}
 		for _, key := range it.keys {
@@ -71,6 +72,15 @@ func sumEntries(text string) entrySums {
 		}
 	}
 	return sums
+}
+
+// findAll returns the submatches of a pattern whose every match contains one of the clues. Few texts
+// have a clue, and looking for one is many times faster than running the pattern.
+func findAll(pattern *regexp.Regexp, text string, clues ...string) [][]string {
+	if !slices.ContainsFunc(clues, func(clue string) bool { return strings.Contains(text, clue) }) {
+		return nil
+	}
+	return pattern.FindAllStringSubmatch(text, -1)
 }
 
 func joinSums(a, b [sha256.Size]byte) [sha256.Size]byte { return sha256.Sum256(append(a[:], b[:]...)) }
@@ -125,11 +135,16 @@ func splitItems(text string) (items []*item) {
 		}
 
 		column := current.add(line, code)
-		if openerPattern.MatchString(code) {
+		if mayOpen(code) && openerPattern.MatchString(code) {
 			openerAt = column
 		}
 	}
 	return items
+}
+
+// mayOpen rules out most lines that openerPattern cannot match, at a fraction of its cost.
+func mayOpen(code string) bool {
+	return strings.ContainsAny(code[len(code)-1:], ":[{") || strings.ContainsAny(code, "&!|>")
 }
 
 // headingOf returns "clients" or "issuers" if line is that heading, perhaps with a typo. A prefix, as
@@ -148,7 +163,8 @@ func headingOf(line string) string {
 // add appends a line, whose code has no comment, and returns the column of its key. The text keeps
 // the comment, because it may be the end of a quoted value.
 func (it *item) add(line, code string) (column int) {
-	it.text.WriteString(strings.TrimRight(line, " \t\r\n") + "\n")
+	it.text.WriteString(strings.TrimRight(line, " \t\r\n"))
+	it.text.WriteByte('\n')
 
 	setting := strings.TrimLeft(code, " \t-")
 	column = len(code) - len(setting)
@@ -158,7 +174,7 @@ func (it *item) add(line, code string) (column int) {
 	}
 
 	if it.flow || column == it.column {
-		for _, match := range entryKeyPattern.FindAllStringSubmatch(setting, -1) {
+		for _, match := range findAll(entryKeyPattern, setting, "id", "name") {
 			counts := match[1] == "id" || it.heading != "clients" // a client's rule may require a name
 			if counts && (it.flow || strings.HasPrefix(setting, match[0])) {
 				it.keys = append(it.keys, entryKey{match[1], match[2]})

@@ -1,29 +1,45 @@
 package clients
 
 import (
+	"os"
 	"runtime/debug"
 	"sync"
 )
 
 const (
-	// largeFileSize is the file size at which [Registry.load] starts to conserve memory.
-	largeFileSize = 256 << 10
-	// parseGCPercent is the highest GOGC while a large file is parsed. The syntax tree is
-	// dozens of times larger than the file, and Signet's usual GOGC of 200 would let the heap
-	// grow to three times the size of that tree.
-	parseGCPercent = 25
+	// largeSize is the total size of the clients files at which a load conserves memory.
+	largeSize = 256 << 10
+	// loadGCPercent is the highest GOGC during such a load. The old clients, the new clients and
+	// the syntax tree are each a dozen times larger than the files, and Signet's usual GOGC of
+	// 200 would let the heap grow to three times their sum.
+	loadGCPercent = 25
 )
 
 // gcMu is held while GOGC is lowered, because the setting applies to the whole process.
 var gcMu sync.Mutex
 
-// conserveMemory makes the garbage collector run more often until done is called. That call
+// conserveMemory calls [lowerGOGC] if the files are large. It counts unchanged files too, because
+// a merge goes through all clients.
+func (r *Registry) conserveMemory() (done func()) {
+	var size int64
+	for _, f := range r.files {
+		if info, err := os.Stat(f.path); err == nil {
+			size += info.Size()
+		}
+		if size >= largeSize {
+			return lowerGOGC()
+		}
+	}
+	return func() {}
+}
+
+// lowerGOGC makes the garbage collector run more often until done is called. That call
 // also returns the freed memory to the OS, which an idle process would otherwise hold for
 // minutes.
-func conserveMemory() (done func()) {
+func lowerGOGC() (done func()) {
 	gcMu.Lock()
-	usual := debug.SetGCPercent(parseGCPercent)
-	if usual < parseGCPercent { // the operator chose a lower value, or GOGC=off
+	usual := debug.SetGCPercent(loadGCPercent)
+	if usual < loadGCPercent { // the operator chose a lower value, or GOGC=off
 		debug.SetGCPercent(usual)
 	}
 	return func() {

@@ -93,8 +93,7 @@ func FindDuplicate(path, id string) (string, error) {
 		if !clientList && !root.Has("issuers") {
 			return "", nil
 		}
-		hasID := func(client *strictyaml.Map) bool { return client.String("id", "") == id }
-		if slices.ContainsFunc(root.Maps("clients"), hasID) {
+		if slices.ContainsFunc(root.Maps("clients"), func(entry *strictyaml.Map) bool { return hasID(entry, id) }) {
 			found = other
 		}
 	}

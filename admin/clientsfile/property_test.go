@@ -242,7 +242,7 @@ func TestRemoveLeavesOtherEntries(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := sampleFiles(t)
 		for _, e := range f.entries {
-			edited, _, err := clientsfile.Remove("clients.yaml", f.text, e.id)
+			edited, _, err := clientsfile.Remove(nil, "clients.yaml", f.text, e.id)
 			if err != nil && e.anchors {
 				continue
 			}
@@ -268,7 +268,7 @@ func TestExpiryLeavesOtherEntries(t *testing.T) {
 		rotation.New.Expires = rapid.SampledFrom([]time.Time{{}, today.AddDate(0, 3, 0)}).Draw(t, "expires")
 
 		for _, e := range f.entries {
-			edited, before, _, err := rotation.Apply("clients.yaml", f.text, e.id)
+			edited, before, _, err := rotation.Apply(nil, "clients.yaml", f.text, e.id)
 			if err != nil && e.anchors {
 				continue
 			}

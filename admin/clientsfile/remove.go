@@ -12,8 +12,8 @@ import (
 // Remove deletes a client's entry from the given file text, along with the comments on the
 // entry's own lines. It returns the edited text and the text of the entry. Neither that entry
 // nor the others need to be valid. Remove fails unless all other entries keep their values.
-func Remove(path, text, id string) (edited, entry string, err error) {
-	s := parseSource(text)
+func Remove(cache strictyaml.Cache, path, text, id string) (edited, entry string, err error) {
+	s := parseSource(cache, text)
 	if !s.Parsed() {
 		return "", "", s.Err(path)
 	}
@@ -28,7 +28,7 @@ func Remove(path, text, id string) (edited, entry string, err error) {
 
 	const keepComments = false
 	edited = s.removeItem(list, indexes[0], keepComments)
-	if !sameOtherEntries(text, edited, id) {
+	if !sameOtherEntries(s.Root(), cache.Parse([]byte(edited)).Root(), id) {
 		return "", "", errors.New("deleting the entry would break or change another part of the file, for example an alias for one of the entry's anchors")
 	}
 
@@ -39,20 +39,18 @@ func Remove(path, text, id string) (edited, entry string, err error) {
 	return edited, s.textOf(span), nil
 }
 
-// sameOtherEntries reports whether edited has the same clients and issuers as text, with
-// aliases resolved, except that it lacks the client with the given ID.
-func sameOtherEntries(text, edited, id string) bool {
-	before, after := strictyaml.Parse([]byte(text)).Root(), strictyaml.Parse([]byte(edited)).Root()
-	others := slices.DeleteFunc(before.Maps("clients"), func(m *strictyaml.Map) bool { return m.String("id", "") == id })
-	same := func(a, b *strictyaml.Map) bool { return a.JSON() == b.JSON() }
-	return after.Has("clients") && slices.EqualFunc(others, after.Maps("clients"), same) &&
-		slices.EqualFunc(before.Maps("issuers"), after.Maps("issuers"), same)
+// sameOtherEntries reports whether two files have the same values, with aliases resolved, except
+// that the second lacks the client with the given ID.
+func sameOtherEntries(before, after *strictyaml.Map, id string) bool {
+	others := slices.DeleteFunc(before.Maps("clients"), func(entry *strictyaml.Map) bool { return hasID(entry, id) })
+	same := func(a, b *strictyaml.Map) bool { return a.Equal(b) }
+	return after.Has("clients") && slices.EqualFunc(others, after.Maps("clients"), same) && before.Equal(after, "clients")
 }
 
 // EntryLines describes where a client's entries are in the given file text, as in "lines 4 to
 // 7". It returns "" if it cannot locate any, as in a file that is not valid YAML.
-func EntryLines(text, id string) string {
-	s := parseSource(text)
+func EntryLines(cache strictyaml.Cache, text, id string) string {
+	s := parseSource(cache, text)
 	lineOf := func(offset int) int { return strings.Count(text[:offset], "\n") + 1 }
 	list, indexes := s.entries(id)
 	var ranges []string

@@ -34,7 +34,7 @@ func TestRemove(t *testing.T) {
 		"user of an anchor": {"clients:\n- {id: a, scopes: &s [r]}\n- id: x\n  scopes: *s\n", "clients:\n- {id: a, scopes: &s [r]}\n"},
 		"unused anchor":     {"clients:\n- {id: x, scopes: &s [r]}\n- id: a\n", "clients:\n- id: a\n"},
 	} {
-		if got, _, err := clientsfile.Remove("clients.yaml", c.file, "x"); err != nil || got != c.want {
+		if got, _, err := clientsfile.Remove(nil, "clients.yaml", c.file, "x"); err != nil || got != c.want {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, c.want)
 		}
 	}
@@ -51,10 +51,10 @@ func TestRemoveFails(t *testing.T) {
 		"invalid YAML":            {"clients:\n- id: x\n- id: [\n", "invalid YAML", ""},
 		"no such client":          {"clients: [{id: a}]", "cannot locate", ""},
 	} {
-		if got, _, err := clientsfile.Remove("clients.yaml", c.file, "x"); err == nil || !strings.Contains(err.Error(), c.want) {
+		if got, _, err := clientsfile.Remove(nil, "clients.yaml", c.file, "x"); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %q, %v, want an error with %q", name, got, err, c.want)
 		}
-		if got := clientsfile.EntryLines(c.file, "x"); got != c.lines {
+		if got := clientsfile.EntryLines(nil, c.file, "x"); got != c.lines {
 			t.Errorf("%s: got %q, want %q", name, got, c.lines)
 		}
 	}
@@ -69,7 +69,7 @@ func FuzzRemove(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		edited, _, err := clientsfile.Remove("clients.yaml", text, "x")
+		edited, _, err := clientsfile.Remove(nil, "clients.yaml", text, "x")
 		if err != nil || len(clients.ParseDocument("clients.yaml", text).Violations) > 0 {
 			return
 		}

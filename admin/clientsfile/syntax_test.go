@@ -57,17 +57,17 @@ func TestJSONStaysJSON(t *testing.T) {
 				}
 
 				var err error
-				text, _, _, err = rotation.Apply("clients.yaml", text, "x")
+				text, _, _, err = rotation.Apply(nil, "clients.yaml", text, "x")
 				check("rotating", err)
-				text, _, err = clientsfile.DropOldSecrets("clients.yaml", text, "x", today)
+				text, _, err = clientsfile.DropOldSecrets(nil, "clients.yaml", text, "x", today)
 				check("dropping", err)
-				text, _, err = clientsfile.Remove("clients.yaml", text, "x")
+				text, _, err = clientsfile.Remove(nil, "clients.yaml", text, "x")
 				check("removing the only client", err)
 				for _, id := range []string{"a", "b"} {
-					text, err = clientsfile.Entry{ID: id, Secrets: []string{clients.Hash(id)}, Expires: today}.AddTo("clients.yaml", text)
+					text, err = clientsfile.Entry{ID: id, Secrets: []string{clients.Hash(id)}, Expires: today}.AddTo(nil, "clients.yaml", text)
 					check("adding "+id, err)
 				}
-				text, _, err = clientsfile.Remove("clients.yaml", text, "b")
+				text, _, err = clientsfile.Remove(nil, "clients.yaml", text, "b")
 				check("removing the last client", err)
 			})
 		}
@@ -88,7 +88,7 @@ func TestEntryHasSameSettingsInBrackets(t *testing.T) {
 	for name, text := range files {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			edited, err := entry.AddTo("clients.yaml", text)
+			edited, err := entry.AddTo(nil, "clients.yaml", text)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -120,7 +120,7 @@ func TestAddToUnsupportedLayout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			mustOpen(t, c.file)
-			_, err := entry.AddTo("clients.yaml", c.file)
+			_, err := entry.AddTo(nil, "clients.yaml", c.file)
 			if err == nil || !strings.HasPrefix(err.Error(), "cannot safely edit") {
 				t.Fatalf("got error %v, want a refusal to edit", err)
 			}
@@ -136,7 +136,7 @@ func FuzzAddTo(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		edited, err := clientsfile.Entry{ID: "new"}.AddTo("clients.yaml", text)
+		edited, err := clientsfile.Entry{ID: "new"}.AddTo(nil, "clients.yaml", text)
 		if err != nil {
 			return
 		}

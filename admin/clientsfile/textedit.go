@@ -12,18 +12,20 @@ import (
 // A source is the text of a file, with the positions of its values.
 type source struct{ *strictyaml.Layout }
 
-func parseSource(text string) source { return source{strictyaml.ParseLayout(text)} }
+func parseSource(cache strictyaml.Cache, text string) source { return source{cache.ParseLayout(text)} }
 
 // entries returns the clients list, and the indexes of the entries that have the given ID.
 func (s source) entries(id string) (list strictyaml.List, indexes []int) {
 	list, _ = s.List(s.Root(), "clients")
 	for i, item := range list.Items {
-		if item.Map != nil && item.Map.String("id", "") == id {
+		if item.Map != nil && hasID(item.Map, id) {
 			indexes = append(indexes, i)
 		}
 	}
 	return list, indexes
 }
+
+func hasID(entry *strictyaml.Map, id string) bool { return entry.String("id", "") == id }
 
 func (s source) textOf(span strictyaml.Span) string { return s.Text[span.Start:span.End] }
 

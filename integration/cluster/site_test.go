@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
 	hashicorp "github.com/hashicorp/vault/api"
+	"go.yaml.in/yaml/v4"
 
 	"signet/testutil"
 	"signet/testutil/doctest"

@@ -9,6 +9,7 @@ import (
 )
 
 var layoutCases = map[string][]string{ // the text, and the items of its list
+	"%YAML 1.1\n---\n? l\n: [a: b, ! 'c']\n...\n": {"a: b", "! 'c'"},
 	"l: []\n":                                 nil,
 	"l: [a, 'b''c', \"d\\\"\\u0026\" ,e f,]":  {"a", "'b''c'", `"d\"\u0026"`, "e f"},
 	"\ufeff# é\r\nl: # [x]\r\n- é # y\r\n- b": {"é", "b"},
@@ -22,7 +23,7 @@ var layoutCases = map[string][]string{ // the text, and the items of its list
 func TestLayoutLocatesItems(t *testing.T) {
 	t.Parallel()
 	for text, want := range layoutCases {
-		l := strictyaml.ParseLayout(text)
+		l := strictyaml.Cache{}.ParseLayout(text)
 		list, ok := l.List(l.Root(), "l")
 		var got []string
 		for _, item := range list.Items {
@@ -38,7 +39,7 @@ func TestLayoutLocatesComments(t *testing.T) {
 	t.Parallel()
 	const text = "# 1\r\na: '# no' # 2\r\nb: | # 3\r\n  # no\r\nc: x#no\r\nd: [ # 4\r\n]\r\n# 5"
 	var got []string
-	for _, c := range strictyaml.ParseLayout(text).Comments {
+	for _, c := range (strictyaml.Cache{}).ParseLayout(text).Comments {
 		got = append(got, text[c.Start:c.End])
 	}
 	if want := []string{"# 1", "# 2", "# 3", "# 4", "# 5"}; !slices.Equal(got, want) {
@@ -49,7 +50,7 @@ func TestLayoutLocatesComments(t *testing.T) {
 func TestLayoutHasNoList(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"", "l: [", "k: []", "l: a", "l: null", "k: &k [a]\nl: *k"} {
-		l := strictyaml.ParseLayout(text)
+		l := strictyaml.Cache{}.ParseLayout(text)
 		if list, ok := l.List(l.Root(), "l"); ok {
 			t.Errorf("%q: got %+v, want no list", text, list)
 		}
@@ -63,7 +64,7 @@ func FuzzLayout(f *testing.F) {
 	}
 	f.Add("l: [&a ! '2026-01-31 15:04Z', *a, {at: !!timestamp 2026-01-31}]")
 	f.Fuzz(func(t *testing.T, text string) {
-		l := strictyaml.ParseLayout(text)
+		l := strictyaml.Cache{}.ParseLayout(text)
 		list, _ := l.List(l.Root(), "l")
 		offsets := []int{list.Key.Start, list.Key.End, list.ColonEnd}
 		for _, item := range list.Items {

@@ -3,8 +3,7 @@ package strictyaml
 import (
 	"regexp"
 	"strings"
-
-	"github.com/goccy/go-yaml/ast"
+	"unicode"
 )
 
 const (
@@ -18,7 +17,7 @@ var inCurlyQuotes = regexp.MustCompile(`^[` + curlyQuotes + `].*[` + curlyQuotes
 // CheckQuotes returns a description of the problem if text contains curly quotes, which
 // YAML treats as ordinary characters. Otherwise it returns "".
 func CheckQuotes(text string) (problem string) {
-	if strings.ContainsAny(text, curlyQuotes) {
+	if !isASCII(text) && strings.ContainsAny(text, curlyQuotes) {
 		return "contains curly quotes, possibly pasted from a web page"
 	}
 	return ""
@@ -31,7 +30,7 @@ func CheckPunctuation(text string) (problem, remedy string) {
 	switch {
 	case strings.HasSuffix(text, ","):
 		return "ends in a comma", "remove the comma"
-	case inCurlyQuotes.MatchString(text):
+	case !isASCII(text) && inCurlyQuotes.MatchString(text):
 		return CheckQuotes(text), quotesRemedy
 	}
 	return "", ""
@@ -48,13 +47,18 @@ func CheckName(text string) (problem, remedy string) {
 
 // checkUnquoted applies [CheckPunctuation] to a string that is not in straight quotes, and reports
 // whether the string is valid.
-func (d *Document) checkUnquoted(at Position, n *ast.StringNode) bool {
-	if isQuoted(n) {
+func (d *Document) checkUnquoted(at Position, n *node) bool {
+	if !n.isPlain() {
 		return true
 	}
-	problem, remedy := CheckPunctuation(n.Value)
+	problem, remedy := CheckPunctuation(n.text)
 	if problem != "" {
 		d.Reject(at, problem, remedy)
 	}
 	return problem == ""
+}
+
+// isASCII spares most strings the slower search for curly quotes.
+func isASCII(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII })
 }

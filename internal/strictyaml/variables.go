@@ -2,8 +2,7 @@ package strictyaml
 
 import (
 	"regexp"
-
-	"github.com/goccy/go-yaml/ast"
+	"slices"
 )
 
 // A Resolver returns the value to substitute for the {env: name} reference at the given
@@ -21,36 +20,31 @@ func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 		return nil
 	}
 
-	replace := func(at Position, n ast.Node) ast.Node {
-		if text, ok := n.(*ast.StringNode); ok {
-			literals = append(literals, StringItem{Value: text.Value, At: at})
+	replace := func(at Position, n *node) {
+		if n.kind == stringKind && !n.isBlock() {
+			literals = append(literals, StringItem{Value: n.text, At: at})
 		}
-		if !isEnvReference(n) {
-			return n
+		if isEnvReference(n) {
+			text := resolve(at, m.doc.newMap(at, n).Required("env", "NAME"))
+			*n = node{kind: stringKind, style: n.items[0].style, line: n.line, text: text}
 		}
-		resolved := ast.String(firstToken(n))
-		resolved.Value = resolve(at, m.doc.newMap(at, n).Required("env", "NAME"))
-		return resolved
 	}
 
-	list, ok := value.(*ast.SequenceNode)
-	if !ok {
-		m.entries[key].Value = replace(m.At(key), value)
+	if value.kind != listKind {
+		replace(m.At(key), value)
 		return literals
 	}
 
 	// Copy the list, because a YAML alias may share it with a key that does not allow
 	// variables.
-	clone := *list
-	clone.Values = nil
+	value.items = slices.Clone(value.items)
 	for _, e := range m.list(key) {
-		clone.Values = append(clone.Values, replace(e.at, e.node))
+		replace(e.at, e.node)
 	}
-	m.entries[key].Value = &clone
 	return literals
 }
 
-func isEnvReference(n ast.Node) bool { return hasKey(n, "env") }
+func isEnvReference(n *node) bool { return hasKey(n, "env") }
 
 // shellVariable matches ${NAME}, and forms with a modifier such as ${NAME:-default}.
 var shellVariable = regexp.MustCompile(`\$\{([A-Za-z_]\w*)[^}]*\}`)

@@ -7,11 +7,12 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
+	"go.yaml.in/yaml/v4"
 
 	"signet/integration/harness"
 	"signet/testutil/doctest"
@@ -33,13 +34,13 @@ func TestGitHubActions(t *testing.T) {
 		}
 		token := job.idToken(t, map[string]any{
 			"aud": r.URL.Query().Get("audience"), "sub": "repo:acme/shop:environment:production",
-			"repository_id": "456789", "environment": job.value(t, "$.jobs.deploy.environment"),
+			"repository_id": "456789", "environment": job.value(t, "jobs.deploy.environment"),
 			"repository_owner_id": "123456", "repository": "acme/shop", "ref": "refs/heads/main", "event_name": "push",
 		})
 		_, _ = fmt.Fprintf(w, `{"value": %q}`, token)
 	}))
 	defer runner.Close()
-	job.run(t, "$.jobs.deploy.steps[0].run",
+	job.run(t, "jobs.deploy.steps.0.run",
 		"ACTIONS_ID_TOKEN_REQUEST_URL="+runner.URL+"/idtoken?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request-token")
 }
 
@@ -53,8 +54,8 @@ func TestGitLabCI(t *testing.T) {
     audiences: [https://deploy.example.com]
 `
 	job := newCIJob(t, "GitLab CI/CD", "https://gitlab.com", group)
-	job.run(t, "$.deploy.script[0]", "ID_TOKEN="+job.idToken(t, map[string]any{
-		"aud": job.value(t, "$.deploy.id_tokens.ID_TOKEN.aud"), "sub": "project_path:acme/shop:ref_type:branch:ref:main",
+	job.run(t, "deploy.script.0", "ID_TOKEN="+job.idToken(t, map[string]any{
+		"aud": job.value(t, "deploy.id_tokens.ID_TOKEN.aud"), "sub": "project_path:acme/shop:ref_type:branch:ref:main",
 		"namespace_id": "7", "project_id": "42", "ref_protected": "true",
 	}))
 }
@@ -105,17 +106,27 @@ func newCIJob(t *testing.T, heading, platform, otherClient string) ciJob {
 	return ciJob{signet: signet, definition: definition, platform: platform, key: key}
 }
 
-// value returns the string at a YAML path in the job's definition.
-func (j ciJob) value(t *testing.T, path string) (value string) {
+// value returns the string at a path of keys and list indexes in the job's definition.
+func (j ciJob) value(t *testing.T, path string) string {
 	t.Helper()
-	parsed, err := yaml.PathString(path)
-	if err == nil {
-		err = parsed.Read(strings.NewReader(j.definition), &value)
+	var value any
+	if err := yaml.Unmarshal([]byte(j.definition), &value); err != nil {
+		t.Errorf("reading the job's definition: %v", err)
 	}
-	if err != nil {
-		t.Errorf("reading %s: %v", path, err)
+
+	for step := range strings.SplitSeq(path, ".") {
+		mapping, _ := value.(map[string]any)
+		list, _ := value.([]any)
+		value = mapping[step]
+		if i, err := strconv.Atoi(step); err == nil && i < len(list) {
+			value = list[i]
+		}
 	}
-	return value
+	text, ok := value.(string)
+	if !ok {
+		t.Errorf("%s: got %v, want a string", path, value)
+	}
+	return text
 }
 
 // idToken returns a platform ID token that contains the given claims.

@@ -22,7 +22,7 @@ func (t *target) isRead() bool {
 // accept now, once t.file has the edited text. Only an edit that takes access away may skip it.
 func (t *target) checkAccepted(text, edited string) error {
 	if !t.isRead() { // it may be renamed into place later
-		t = &target{id: t.id, file: t.file}
+		t = &target{id: t.id, file: t.file, cache: t.cache}
 	}
 	draft := t.draft(edited)
 	errs := draft.Errors()

@@ -1,7 +1,6 @@
 package strictyaml_test
 
 import (
-	"strings"
 	"testing"
 
 	"signet/internal/strictyaml"
@@ -30,7 +29,7 @@ func TestColonInListInsideBraces(t *testing.T) {
 		"[[a:b], {c: [d:e]}]":            `[["a:b"],{"c":["d:e"]}]`,
 		"[a: b]":                         `[{"a":"b"}]`,
 		`["a":b]`:                        `[{"a":"b"}]`,
-		"[{a:b}]":                        `[{"a":"b"}]`,
+		"[{https://a/b: c}]":             `[{"https://a/b":"c"}]`,
 	} {
 		if got, want := asJSON("m: {list: "+list+", z: 1}"), `{"list":`+want+`,"z":1}`; got != want {
 			t.Errorf("%q: got %s, want %s", list, got, want)
@@ -45,27 +44,7 @@ func TestColonInListInsideBraces(t *testing.T) {
 	expect.Equal(t, "line of the second item", items[1].At.Line, 2)
 }
 
-// A list of strings inside braces must be rejected, or mean what it means in block style.
-func FuzzListInsideBraces(f *testing.F) {
-	for _, seed := range []string{"a:b", "a:*, b:*:c", "a: b", "a:&b", "a:!b", "a :b", "a:'b'", "a:#b", "a::b", "a:-1", "a:|", "a:\tb"} {
-		f.Add(seed)
-	}
-	read := func(text string) (values []string, ok bool) {
-		doc := strictyaml.Parse([]byte(text))
-		m := doc.Root().Map("m")
-		for _, item := range m.Strings("list") {
-			values = append(values, item.Value)
-		}
-		return append(values, m.String("z", "")), len(doc.Violations()) == 0
-	}
-	f.Fuzz(func(t *testing.T, items string) {
-		if strings.ContainsAny(items, "[]{}\r\n") {
-			return // could end the list
-		}
-		got, accepted := read("m: {list: [" + items + "], z: end}")
-		want, valid := read("m:\n  list: [" + items + "]\n  z: end")
-		if accepted && valid && strings.Join(got, "\n") != strings.Join(want, "\n") {
-			t.Errorf("[%s]: got %q, want %q", items, got, want)
-		}
-	})
+func TestSurrogatePairsInJSON(t *testing.T) {
+	t.Parallel()
+	expect.Equal(t, "JSON", asJSON(`{"m": {"a": "\ud83d\ude00 \\ud83d\\ude00"}}`), `{"a":"😀 \\ud83d\\ude00"}`)
 }

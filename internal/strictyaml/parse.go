@@ -1,0 +1,130 @@
+package strictyaml
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// A syntaxError is a reason to reject a whole file.
+type syntaxError struct {
+	line            int
+	problem, remedy string
+}
+
+const syntaxRemedy = "check this line and the one above for a missing space after : or -, inconsistent indentation, tabs, and unclosed brackets or quotes"
+
+// parse returns the top-level value of data, or nil if there is none. It recovers from panics in
+// the library, because a bad file must not crash a running service.
+func parse(data []byte) (root *node, failure *syntaxError) {
+	defer func() {
+		if recover() != nil {
+			root, failure = nil, describeError(nil, "")
+		}
+	}()
+
+	text := prepare(data)
+	loader, err := yaml.NewLoader(strings.NewReader(text), yaml.WithPlugin(depthLimit{}, anyAlias{}))
+	if err != nil {
+		return nil, describeError(err, text)
+	}
+
+	for {
+		var document yaml.Node
+		if err := loader.Load(&document); errors.Is(err, io.EOF) {
+			return root, nil
+		} else if err != nil {
+			return nil, describeError(err, text)
+		}
+
+		b := builder{anchors: map[string]anchor{}}
+		body, _ := b.build(document.Content[0])
+		switch {
+		case b.err != nil:
+			return nil, b.err
+		case body.kind == omittedKind: // such as after a final ---
+		case root != nil:
+			return nil, &syntaxError{body.line, "the file contains more than one YAML document", "use a single document, without --- separators"}
+		default:
+			root = &body
+		}
+	}
+}
+
+// prepare returns a text with the same values on the same lines as data, in the form that the
+// library reads best.
+func prepare(data []byte) string {
+	// A file that was converted twice ends its lines in \r\r\n, which would count as two.
+	text := strings.ReplaceAll(string(joinSurrogates(data)), "\r\r\n", "\n")
+
+	// The library keeps every token of a JSON file until it knows that no colon follows the last
+	// brace. None can if the first brace is on the line of a document marker.
+	if at := nextToken(text, 0); strings.HasPrefix(text[at:], "{") {
+		at = strings.LastIndexByte(text[:at], '\n') + 1
+		return text[:at] + "--- " + text[at:]
+	}
+	return text
+}
+
+// describeError describes an error that the library returned for text.
+func describeError(err error, text string) *syntaxError {
+	e, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok {
+		return &syntaxError{0, "invalid YAML: the parser failed", syntaxRemedy}
+	}
+
+	// The parser notices a missing colon only at the next key, and it may notice an unclosed
+	// bracket or quote only at the end of the file.
+	line, start := e.Mark.Line, e.ContextMark.Line
+	lastLine := strings.Count(strings.TrimRight(text, space), "\n") + 1
+	if start > 0 && (line > lastLine || strings.HasSuffix(e.ContextMsg, "simple key")) {
+		line = start
+	}
+
+	problem := "invalid YAML: " + e.Message
+	if strings.HasSuffix(e.ContextMsg, "an alias") {
+		return &syntaxError{line, "invalid YAML: found a * that does not start an alias", "quote a string that starts with *"}
+	}
+	if start > 0 && start < line && !strings.Contains(e.ContextMsg, "block") {
+		problem += fmt.Sprintf(" %s that starts on line %d", e.ContextMsg, start)
+	}
+	return &syntaxError{min(line, lastLine), problem, syntaxRemedy}
+}
+
+// surrogatePair also matches an escaped backslash, which must not be taken for the start of a pair.
+var surrogatePair = regexp.MustCompile(`\\\\|\\u(?i:d[89ab]..)\\u(?i:d[c-f]..)`)
+
+// joinSurrogates rewrites the escapes in which JSON writers such as Python's put a character beyond
+// U+FFFF (RFC 8259 section 7), because the library rejects them.
+func joinSurrogates(data []byte) []byte {
+	if !bytes.Contains(data, []byte(`\u`)) || !json.Valid(data) {
+		return data
+	}
+	return surrogatePair.ReplaceAllFunc(data, func(escape []byte) []byte {
+		var text string
+		_ = json.Unmarshal(fmt.Appendf(nil, `"%s"`, escape), &text) // data is valid
+		return fmt.Appendf(nil, `\U%08X`, []rune(text)[0])
+	})
+}
+
+// anyAlias is a [yaml.AliasDataPlugin] that leaves aliases to the [builder]. The library would
+// reject the whole file for an undefined one, such as a pattern that lacks its quotes.
+type anyAlias struct{}
+
+func (a anyAlias) NewAliasDataContext(yaml.AliasDataServices) (yaml.AliasDataContext, error) {
+	return a, nil
+}
+
+func (anyAlias) BeginDocument() error                  { return nil }
+func (anyAlias) DefineAnchor(string, *yaml.Node) error { return nil }
+func (anyAlias) EndDocument() error                    { return nil }
+
+func (anyAlias) ResolveAlias(string) (*yaml.Node, bool, error) {
+	return &yaml.Node{Kind: yaml.ScalarNode}, true, nil
+}
