@@ -22,7 +22,7 @@ func ParseDocument(path, text string) *Document { return ParseCached(nil, path, 
 
 // ParseCached is like [ParseDocument], but takes the syntax tree from cache.
 func ParseCached(cache strictyaml.Cache, path, text string) *Document {
-	contents, violations := parse(path, []byte(text), Config{Cache: cache}, caReader{})
+	contents, violations := parse(path, []byte(text), Config{Cache: cache}, caReader{}, nil)
 	return &Document{Violations: violations, contents: contents}
 }
 

@@ -18,3 +18,14 @@ func TestConserveMemoryLowersAndRestoresGOGC(t *testing.T) {
 		}
 	}
 }
+
+func TestParseSharesUnchangedClients(t *testing.T) {
+	t.Parallel()
+	before, _ := parse("clients.yaml", []byte("clients: [{id: same}, {id: edited}]"), Config{}, caReader{}, nil)
+	after, _ := parse("clients.yaml", []byte("clients: [{id: edited, dpop: true}, {id: same}]"), Config{}, caReader{}, before.clients)
+	for id, want := range map[string]bool{"same": true, "edited": false} {
+		if got := after.clients[id].client == before.clients[id].client; got != want {
+			t.Errorf("%s: got shared = %t, want %t", id, got, want)
+		}
+	}
+}

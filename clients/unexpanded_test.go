@@ -9,7 +9,7 @@ import (
 func TestUnexpandedAudienceOnlyWarns(t *testing.T) {
 	t.Parallel()
 	text := `clients: [{id: app, secrets: ["sha256:` + strings.Repeat("A", 43) + `"], grants: [client_credentials], audiences: ["${API}"]}]`
-	contents, violations := parse("clients.yaml", []byte(text), Config{}, caReader{})
+	contents, violations := parse("clients.yaml", []byte(text), Config{}, caReader{}, nil)
 	if len(violations) > 0 {
 		t.Fatalf("got violations %v, want none", violations)
 	}
