@@ -46,12 +46,19 @@ func (d *Digester) Digests() map[string]Digest {
 		return d.digests
 	}
 
+	if len(current.knownClients) >= largeCount {
+		defer lowerGOGC()()
+	}
+
+	old, oldDigests := d.snapshot, d.digests
 	d.snapshot = current
 	d.digests = make(map[string]Digest, len(current.knownClients))
 	d.keys, d.cas = map[string]string{}, map[string]string{}
 	for id, c := range current.knownClients {
 		if c.Rejected { // its ID may be a pasted secret
 			d.digests[logsafe.MaskSecrets(id)] = Digest{Settings: DigestInvalid}
+		} else if digest, ok := oldDigests[id]; ok && digest.Files == "" && old.knownClients[id] == c {
+			d.digests[id] = digest // see keepUnchanged
 		} else {
 			d.digests[id] = d.digest(c)
 		}

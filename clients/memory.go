@@ -9,6 +9,8 @@ import (
 const (
 	// largeSize is the total size of the clients files at which a load conserves memory.
 	largeSize = 256 << 10
+	// largeCount is about the number of clients in files of that size.
+	largeCount = 1500
 	// loadGCPercent is the highest GOGC during such a load. The old clients, the new clients and
 	// the syntax tree are each a dozen times larger than the files, and Signet's usual GOGC of
 	// 200 would let the heap grow to three times their sum.

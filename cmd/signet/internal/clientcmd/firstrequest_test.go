@@ -16,13 +16,13 @@ func TestNewClientEndsWithFirstRequest(t *testing.T) {
 		own:                                    "curl -sS -u x " + issuer + "/oauth2/token -d grant_type=client_credentials\n",
 		"--grant issue --subject o'neil:*":     issuer + "/v1/tokens -H 'Content-Type: application/json' \\\n    -d '{\"subject\": \"o'\\''neil:example\"}'\n",
 		"--grant token_exchange --exchange up": "token-type:access_token\n",
-		"--grant token_exchange --users {issuer:idp}":   "token-type:id_token\n",
-		own + " --assertion {issuer:cluster,subject:x}": "signet token --issuer " + issuer + " --client x --assertion-file JWT_FILE\n",
-		own + " --certificate {ca_cert:ca.pem,dns:x}":   "--client x --cert CERT_FILE --key KEY_FILE\n",
+		"--grant token_exchange --users {\"issuer\":\"idp\"}":           "token-type:id_token\n",
+		own + " --assertion {\"issuer\":\"cluster\",\"subject\":\"x\"}": "signet token --issuer " + issuer + " --client x --assertion-file JWT_FILE\n",
+		own + " --certificate {\"ca_cert\":\"ca.pem\",\"dns\":\"x\"}":   "--client x --cert CERT_FILE --key KEY_FILE\n",
 		"--jwt bot":     "--client-secret-file SECRET_FILE --jwt bot\n",
 		own + " --dpop": "needs a DPoP proof; see docs/recipes/dpop.md.\n",
 		"--introspect":  "added client x.\n",
-		"--jwt bot --assertion {issuer:cluster,subject:x}": "added client x.\n",
+		"--jwt bot --assertion {\"issuer\":\"cluster\",\"subject\":\"x\"}": "added client x.\n",
 		own + " -o json": "}\n",
 	} {
 		file := filepath.Join(filepath.Dir(newTree(t).write(t)), "clients", "new.yaml")

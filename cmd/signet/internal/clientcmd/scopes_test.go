@@ -75,7 +75,7 @@ func TestAudienceFlagTakesMapping(t *testing.T) {
 		"{audience: a}":                {clitest.ExitUsage, "scopes: is missing"},
 		`{"audience":"a"}`:             {clitest.ExitUsage, "scopes: is missing"},
 		"{audience: a, scope: [read]}": {clitest.ExitUsage, "unknown key"},
-		"{audience:a,scopes:[read]}":   {clitest.ExitOK, "audiences: [{audience: a, scopes: [read]}]"},
+		"{audience:a,scopes:[read]}":   {clitest.ExitUsage, "use a mapping such as"},
 		"{audience: a, scopes: [read]": {clitest.ExitUsage, "use a mapping such as"},
 	} {
 		t.Run(flag, func(t *testing.T) {
