@@ -8,13 +8,24 @@ import (
 // This test does not run in parallel, because it changes GOGC.
 func TestConserveMemoryLowersAndRestoresGOGC(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
-	for usual, want := range map[int]int{200: parseGCPercent, 10: 10, -1: -1} {
+	for usual, want := range map[int]int{200: loadGCPercent, 10: 10, -1: -1} {
 		debug.SetGCPercent(usual)
-		done := conserveMemory()
+		done := lowerGOGC()
 		during := debug.SetGCPercent(want)
 		done()
 		if after := debug.SetGCPercent(usual); during != want || after != usual {
 			t.Errorf("GOGC=%d: got %d while parsing and %d afterward, want %d and %d", usual, during, after, want, usual)
+		}
+	}
+}
+
+func TestParseSharesUnchangedClients(t *testing.T) {
+	t.Parallel()
+	before, _ := parse("clients.yaml", []byte("clients: [{id: same}, {id: edited}]"), Config{}, caReader{}, nil)
+	after, _ := parse("clients.yaml", []byte("clients: [{id: edited, dpop: true}, {id: same}]"), Config{}, caReader{}, before.clients)
+	for id, want := range map[string]bool{"same": true, "edited": false} {
+		if got := after.clients[id].client == before.clients[id].client; got != want {
+			t.Errorf("%s: got shared = %t, want %t", id, got, want)
 		}
 	}
 }
