@@ -50,7 +50,10 @@ func (f Files) IgnoreCredentials(cfg *config.Config, auth config.Auth) error {
 	redisTLS := cmp.Or(cfg.Redis.TLS, &config.ClientTLS{})
 	for _, secret := range []config.Secret{
 		cfg.Redis.Password, cfg.Redis.SentinelPassword,
-		{File: redisTLS.Key}, {File: cfg.Vault.TLS.Key}, {File: cfg.Listen.TLS.Key}, {File: cfg.Listen.MTLS.TLS.Key},
+		{File: redisTLS.Key},
+		{File: cfg.Vault.TLS.Key},
+		{File: cfg.Listen.TLS.Key},
+		{File: cfg.Listen.MTLS.TLS.Key},
 	} {
 		if name := secretName(dir, secret); f[name] != nil {
 			names = append(names, name)

@@ -104,14 +104,14 @@ func (r *report) bindingGuards(c *Config) {
 // roleCommand returns the command that repairs id's role, or else creates it.
 func roleCommand(id vaultspec.Identity) (string, error) {
 	path, body := id.Login.Role(id.Policy), id.RoleBody()
-	repair := fmt.Sprintf("repairs_role %s %v %v", path, body["token_ttl"], body["token_max_ttl"])
+	repair := []string{fmt.Sprintf("repairs_role %s %v %v", path, body["token_ttl"], body["token_max_ttl"])}
 	delete(body, "token_ttl")
 	delete(body, "token_max_ttl")
 
 	fixed := fixedFields(id.Login.Method, id.Policy)
 	for _, field := range slices.Sorted(maps.Keys(body)) {
 		if fixed[field] != nil {
-			repair += " " + field + "=" + strings.Trim(fmt.Sprint(fixed[field]), "[]")
+			repair = append(repair, field+"="+strings.Trim(fmt.Sprint(fixed[field]), "[]"))
 		}
 	}
 
@@ -120,7 +120,7 @@ func roleCommand(id vaultspec.Identity) (string, error) {
 		kept += " ${glob:+bound_claims_type=glob}"
 	}
 	create, err := writeCommand(path, body, kept, orExit)
-	return wrapScript(repair+" ||") + "\n" + create, err
+	return wrapScript(strings.Join(repair, " ")+" ||") + "\n" + create, err
 }
 
 // appRoles returns the identities that log in with AppRole.
