@@ -5,6 +5,7 @@ import (
 	"errors"
 	"regexp"
 	"slices"
+	"strings"
 
 	"signet/vaultkeys/revocationlog"
 	"signet/vaultkeys/vaultapi"
@@ -17,6 +18,12 @@ func (c *Config) ownsLogEngine() bool { return c.LogMount() == c.Name.Revocation
 
 // logHead returns the path of the secret that a replica writes before it first becomes ready.
 func (c *Config) logHead() string { return c.RevocationLog + "/head" }
+
+// predatesLog reports whether a stored issuer policy has no rule for the log's engine. Its deployment
+// counts as one that has run, because the replicas of release 0.21.0 wrote no [Config.logHead].
+func (c *Config) predatesLog(issuerPolicy string) bool {
+	return issuerPolicy != "" && !strings.Contains(issuerPolicy, `"`+c.LogMount()+"/")
+}
 
 // logEngineStep returns the step that mounts the revocation log's KV engine.
 func (p *planner) logEngineStep(ctx context.Context) ([]step, error) {

@@ -163,3 +163,15 @@ func TestKeyOperatorPolicyGainsLog(t *testing.T) {
 		t.Errorf("the policy lacks the log:\n%s", got)
 	}
 }
+
+func withoutLogRules(policy string) string {
+	return regexp.MustCompile(`path "signet-revocations/[^}]*\}\n`).ReplaceAllString(policy, "")
+}
+
+// removeLog leaves the issuer policy and the mounts as release 0.21.0 did.
+func (f *fakeVault) removeLog() {
+	policy := f.stored["sys/policies/acl/signet-issuer"]
+	text, _ := policy["policy"].(string)
+	policy["policy"] = withoutLogRules(text)
+	delete(f.stored["sys/mounts"], "signet-revocations/")
+}

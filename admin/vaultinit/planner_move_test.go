@@ -338,18 +338,26 @@ func TestRenamedMACKeyIsNotMistakenForAMove(t *testing.T) {
 
 func TestStopsIfDeploymentHasLostEveryKey(t *testing.T) {
 	t.Parallel()
-	f := newFakeVault()
-	mustRun(t, f, nil)
-	f.stored[logHead] = map[string]any{"data": map[string]any{}}
-	for path := range f.stored {
-		if strings.HasPrefix(path, "transit/keys/") {
-			delete(f.stored, path)
-		}
+	for name, markAsRun := range map[string]func(*fakeVault){
+		"the log has a head": func(f *fakeVault) { f.stored[logHead] = map[string]any{"data": map[string]any{}} },
+		"release 0.21.0":     (*fakeVault).removeLog,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			mustRun(t, f, nil)
+			markAsRun(f)
+			for path := range f.stored {
+				if strings.HasPrefix(path, "transit/keys/") {
+					delete(f.stored, path)
+				}
+			}
+
+			_, err := run(t, f, nil)
+
+			wantError(t, err, "--new-keys")
+			wantWrites(t, f)
+			mustRun(t, f, func(c *vaultinit.Config) { c.NewKeys = true })
+		})
 	}
-
-	_, err := run(t, f, nil)
-
-	wantError(t, err, "--new-keys")
-	wantWrites(t, f)
-	mustRun(t, f, func(c *vaultinit.Config) { c.NewKeys = true })
 }

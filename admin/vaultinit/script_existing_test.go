@@ -74,6 +74,17 @@ func (v ticketVault) get(path string) string {
 	return string(text)
 }
 
+// markAsRun leaves what shows that a deployment has run: the log's head or, for release 0.21.0, a
+// policy without the log's rules.
+func (v ticketVault) markAsRun(t *testing.T, beforeLog bool) {
+	t.Helper()
+	if !beforeLog {
+		v.set(t, logHead)
+		return
+	}
+	testutil.WriteIn(t, string(v), "policy_signet-issuer", withoutLogRules(v.get("policy/signet-issuer")))
+}
+
 func rings(names ...string) option {
 	return func(c *vaultinit.Config) {
 		c.Rings = nil
@@ -161,13 +172,17 @@ func TestTicketCompletesWhenRepeated(t *testing.T) {
 
 func TestLaterTicketCreatesNoSecretID(t *testing.T) {
 	t.Parallel()
-	for name, revoked := range map[string]bool{"with SecretIDs": false, "after a revocation": true} {
+	for name, c := range map[string]struct{ revoked, beforeLog bool }{
+		"with SecretIDs":               {},
+		"after a revocation":           {revoked: true},
+		"after a revocation in 0.21.0": {revoked: true, beforeLog: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			v := ticketVault(t.TempDir())
 			v.run(t, "")
-			if revoked {
-				v.set(t, logHead)
+			if c.revoked {
+				v.markAsRun(t, c.beforeLog)
 				if err := os.Remove(filepath.Join(string(v), "auth_approle_role_signet-keeper_secret-id")); err != nil {
 					t.Fatal(err)
 				}
@@ -283,20 +298,20 @@ func TestTicketStopsAtIgnoredNamespace(t *testing.T) {
 
 func TestTicketStopsIfKeysHaveMoved(t *testing.T) {
 	t.Parallel()
-	for _, newKeys := range []bool{false, true} {
+	for _, c := range []struct{ newKeys, beforeLog bool }{{}, {newKeys: true}, {beforeLog: true}} {
 		v := ticketVault(t.TempDir())
 		v.run(t, "")
-		v.set(t, logHead)
+		v.markAsRun(t, c.beforeLog)
 		for _, key := range []string{"web", "signet-refresh"} {
 			if err := os.Remove(filepath.Join(string(v), "transit_keys_"+key)); err != nil {
 				t.Fatal(err)
 			}
 		}
 
-		out, failed := v.run(t, "", func(c *vaultinit.Config) { c.NewKeys = newKeys })
+		out, failed := v.run(t, "", func(cfg *vaultinit.Config) { cfg.NewKeys = c.newKeys })
 
-		expect.Equal(t, "failed", failed, !newKeys)
-		expect.Equal(t, "writes", strings.Contains(out, "wrote "), newKeys)
+		expect.Equal(t, "failed", failed, !c.newKeys)
+		expect.Equal(t, "writes", strings.Contains(out, "wrote "), c.newKeys)
 	}
 }
 

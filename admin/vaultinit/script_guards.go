@@ -90,10 +90,11 @@ func (r *report) guards(c *Config, policyFiles []string) {
     "one. Ask for a script for a configuration without it."`)
 	}
 
-	// A replica writes the log's head before it becomes ready.
+	// A replica writes the log's head before it becomes ready. See also [Config.predatesLog].
 	r.script("\n# Find out whether a deployment with this name has run, or has credentials.")
 	r.script("issuer_policy= has_run=false rebind=\n" +
 		"if found policy read " + c.Name.Issuer() + "; then\nissuer_policy=$out\n" +
+		"case $issuer_policy in\n" + `*\"` + c.LogMount() + "/*) ;;\n*) has_run=true ;;\nesac\n" +
 		"if found read " + c.logHead() + "; then\nhas_run=true\nfi\nfi\nin_use=$has_run")
 	for _, id := range c.appRoles() {
 		r.script(fmt.Sprintf("new_%[1]s=true\nif has_secret_ids %[2]s; then\nnew_%[1]s=false in_use=true\nfi", id.Name, id.Login.Role(id.Policy)))

@@ -50,9 +50,9 @@ func (p *planner) checkSharing(ctx context.Context) error {
 	}
 
 	inUse := len(others) > 0
-	if !inUse && !hasOwn && p.hasLogEngine { // replicas with another auth method have no SecretIDs
+	if !inUse && !hasOwn {
 		var err error
-		if inUse, err = p.find(ctx, p.cfg.logHead(), nil); err != nil {
+		if inUse, err = p.ranWithoutSecretIDs(ctx); err != nil {
 			return err
 		}
 	}
@@ -60,6 +60,24 @@ func (p *planner) checkSharing(ctx context.Context) error {
 		return fmt.Errorf("a deployment named %s already exists in Vault. %s", p.cfg.Name, nameInUseRemedy)
 	}
 	return nil
+}
+
+// ranWithoutSecretIDs reports whether a deployment that has no SecretIDs has run, as one with
+// another auth method may have.
+func (p *planner) ranWithoutSecretIDs(ctx context.Context) (bool, error) {
+	if p.hasLogEngine {
+		if hasHead, err := p.find(ctx, p.cfg.logHead(), nil); hasHead || err != nil {
+			return hasHead, err
+		}
+	}
+
+	policy, err := p.storedPolicy(ctx, p.cfg.Name.Issuer())
+	if err != nil || !p.cfg.predatesLog(policy) {
+		return false, err
+	}
+	// An AppRole without SecretIDs is what a failed run or Terraform leaves.
+	hasRole, err := p.find(ctx, p.cfg.Issuer.Role(p.cfg.Name.Issuer()), nil)
+	return !hasRole, err
 }
 
 // secretIDs returns the SecretIDs of id's AppRole, and the accessor of the one that this host

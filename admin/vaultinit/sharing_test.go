@@ -81,6 +81,28 @@ func TestJoiningExistingDeployment(t *testing.T) {
 	}
 }
 
+func TestJoiningDeploymentThatPredatesLog(t *testing.T) {
+	t.Parallel()
+	for name, hasAppRole := range map[string]bool{"another auth method": false, "unfinished setup": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFakeVault()
+			mustRun(t, f, nil)
+			f.removeLog()
+			if hasAppRole {
+				mustRun(t, f, freshInit(t.TempDir(), secondIssuer))
+				return
+			}
+			delete(f.stored, issuerRole)
+
+			_, err := run(t, f, freshInit(t.TempDir(), secondIssuer))
+
+			wantError(t, err, "--for replica")
+			wantWrites(t, f)
+		})
+	}
+}
+
 func TestRetryWithCorrectedIssuer(t *testing.T) {
 	t.Parallel()
 	t.Run("after the SecretID was saved", func(t *testing.T) {
