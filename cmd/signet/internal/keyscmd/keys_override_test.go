@@ -80,10 +80,23 @@ func TestKIDIsListedWithoutConfirmedVault(t *testing.T) {
 			f.wantRevoked(t, kid, true)
 			wantNoWrites(t, staging)
 			t.Setenv("VAULT_ADDR", "")
-			runPrintedCommands(t, stderr)
+			runPrintedCommands(t, strings.ReplaceAll(stderr, "VAULT_ADDR= ", ""))
 			expect.Equal(t, "versions", len(f.kids(t)["es"]), 2)
 		})
 	}
+}
+
+// Without Redis, no retry can confirm the other address.
+func TestRetryAvoidsUnconfirmedVault(t *testing.T) {
+	f := newKeysFixture(t)
+	kid := f.RecordKID(t)
+	f.useOtherAddress(t)
+	f.Redis.SetError("ERR unavailable")
+
+	_, stderr := f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--force", "--yes", "--kid=" + kid})
+
+	_, ending, _ := strings.Cut(stderr, "\nto use the Vault at ")
+	clitest.WantContains(t, ending, "a copy of "+f.Config, "run:\n  VAULT_ADDR= signet keys revoke --config "+f.Config)
 }
 
 func TestOtherAddressNeedsEvidence(t *testing.T) {
