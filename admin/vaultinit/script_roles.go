@@ -134,12 +134,12 @@ func (r *report) newCredentialsFunction(c *Config) {
 		r.line("\nnew_credentials() { :; }")
 		return
 	}
-	text := "Only if the team that runs this very deployment asks for new\ncredentials, as when a wrapping token has expired, run:"
+	lines := []string{"Only if the team that runs this very deployment asks for new\ncredentials, as when a wrapping token has expired, run:"}
 	for _, id := range c.appRoles() {
 		role := id.Login.Role(id.Policy)
-		text += "\n  vault read " + namespaceFlag(c.Namespace) + role + "/role-id\n  " + SecretIDRequest(c.Namespace, role, c.owner())
+		lines = append(lines, "vault read "+namespaceFlag(c.Namespace)+role+"/role-id", SecretIDRequest(c.Namespace, role, c.owner()))
 	}
-	r.line("\nnew_credentials() {\n%s\n}", hereDocument("cat", text, ""))
+	r.line("\nnew_credentials() {\n%s\n}", hereDocument("cat", strings.Join(lines, "\n  "), ""))
 }
 
 // credentialCommands prints the commands that fetch each AppRole's RoleID and first SecretID, which
