@@ -104,14 +104,14 @@ func (r *report) bindingGuards(c *Config) {
 // roleCommand returns the command that repairs id's role, or else creates it.
 func roleCommand(id vaultspec.Identity) (string, error) {
 	path, body := id.Login.Role(id.Policy), id.RoleBody()
-	repair := fmt.Sprintf("repairs_role %s %v %v", path, body["token_ttl"], body["token_max_ttl"])
+	repair := []string{fmt.Sprintf("repairs_role %s %v %v", path, body["token_ttl"], body["token_max_ttl"])}
 	delete(body, "token_ttl")
 	delete(body, "token_max_ttl")
 
 	fixed := fixedFields(id.Login.Method, id.Policy)
 	for _, field := range slices.Sorted(maps.Keys(body)) {
 		if fixed[field] != nil {
-			repair += " " + field + "=" + strings.Trim(fmt.Sprint(fixed[field]), "[]")
+			repair = append(repair, field+"="+strings.Trim(fmt.Sprint(fixed[field]), "[]"))
 		}
 	}
 
@@ -120,7 +120,7 @@ func roleCommand(id vaultspec.Identity) (string, error) {
 		kept += " ${glob:+bound_claims_type=glob}"
 	}
 	create, err := writeCommand(path, body, kept, orExit)
-	return wrapScript(repair+" ||") + "\n" + create, err
+	return wrapScript(strings.Join(repair, " ")+" ||") + "\n" + create, err
 }
 
 // appRoles returns the identities that log in with AppRole.
@@ -134,12 +134,12 @@ func (r *report) newCredentialsFunction(c *Config) {
 		r.line("\nnew_credentials() { :; }")
 		return
 	}
-	text := "Only if the team that runs this very deployment asks for new\ncredentials, as when a wrapping token has expired, run:"
+	lines := []string{"Only if the team that runs this very deployment asks for new\ncredentials, as when a wrapping token has expired, run:"}
 	for _, id := range c.appRoles() {
 		role := id.Login.Role(id.Policy)
-		text += "\n  vault read " + namespaceFlag(c.Namespace) + role + "/role-id\n  " + SecretIDRequest(c.Namespace, role, c.owner())
+		lines = append(lines, "vault read "+namespaceFlag(c.Namespace)+role+"/role-id", SecretIDRequest(c.Namespace, role, c.owner()))
 	}
-	r.line("\nnew_credentials() {\n%s\n}", hereDocument("cat", text, ""))
+	r.line("\nnew_credentials() {\n%s\n}", hereDocument("cat", strings.Join(lines, "\n  "), ""))
 }
 
 // credentialCommands prints the commands that fetch each AppRole's RoleID and first SecretID, which
