@@ -152,7 +152,8 @@ func (s *site) checkTokenList(t *testing.T) {
 			issued = append(issued, token.JTI)
 		}
 	}
-	expect.Equal(t, "issued tokens", issued, s.JTIs)
+	// The list is in the order of the outcomes, which a replica records after it has responded.
+	expect.Equal(t, "issued tokens", slices.Sorted(slices.Values(issued)), slices.Sorted(slices.Values(s.JTIs)))
 }
 
 func (s *site) checkReport(t *testing.T) {
