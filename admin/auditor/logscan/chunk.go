@@ -1,6 +1,9 @@
 package logscan
 
 import (
+	"cmp"
+	"fmt"
+	"io"
 	"sync"
 	"time"
 )
@@ -17,7 +20,7 @@ type chunk[T any] struct {
 }
 
 // longChunk is the size above which a chunk is neither reused nor followed by another before it has
-// been consumed. Each file thus has only one long line in memory.
+// been consumed. A longer line is read by one file at a time, and waits in the file's [backlog].
 const longChunk = 4 * bufferLen
 
 // An item is a line and the Parser's results for it.
@@ -26,6 +29,9 @@ type item[T any] struct {
 	value T
 	kept  bool // whether the value field is valid
 	at    time.Time
+	// spilled is set for a long record that waits on disk. Its text and value are then unset until
+	// [Reader.restore].
+	spilled *io.SectionReader
 }
 
 // maxReady is how many chunks of a file wait for the Reader. It does not depend on the number of
@@ -41,6 +47,7 @@ func linesPerChunk(files int) int { return min(max(512/files, 16), 128) }
 func (r *Reader[T]) readAhead(s *stream[T]) {
 	var parsers sync.WaitGroup
 	defer parsers.Wait()
+	defer s.pending.close()
 
 	for ended := false; !ended && r.ctx.Err() == nil; {
 		var c *chunk[T]
@@ -54,13 +61,11 @@ func (r *Reader[T]) readAhead(s *stream[T]) {
 		consumed := c.consumed
 
 		c.parsing.Add(1)
-		parsers.Go(func() {
-			defer c.parsing.Done()
-			for i := range c.items {
-				it := &c.items[i]
-				it.at, it.kept = r.parse(&it.line, &it.value)
-			}
-		})
+		parsers.Go(func() { r.parseChunk(c) })
+		if s.turn.held {
+			c.parsing.Wait()
+			s.turn.release()
+		}
 
 		select {
 		case s.ready <- c:
@@ -75,16 +80,42 @@ func (r *Reader[T]) readAhead(s *stream[T]) {
 	}
 }
 
+func (r *Reader[T]) parseChunk(c *chunk[T]) {
+	defer c.parsing.Done()
+	for i := range c.items {
+		it := &c.items[i]
+		it.at, it.kept = r.parse(&it.line, &it.value)
+		if it.spilled != nil {
+			it.line.Text, it.value = nil, *new(T)
+		}
+	}
+}
+
+// restore reads and parses the item again if it has been waiting on disk.
+func (r *Reader[T]) restore(it *item[T]) (err error) {
+	if it.spilled == nil {
+		return nil
+	}
+	if it.line.Text, err = readSpilled(it.spilled); err != nil {
+		return cmp.Or(r.ctx.Err(), fmt.Errorf("%s: reading the line's temporary copy: %w", it.line.Location, err))
+	}
+	r.parse(&it.line, &it.value)
+	return nil
+}
+
 // fill replaces the contents of c with the next lines of the file.
 func (s *stream[T]) fill(c *chunk[T], maxLines int) {
 	c.text, c.items, c.isLast = c.text[:0], c.items[:0], false
 	size := 0 // of the records, which c.text lacks if they were unwrapped or joined
 	for len(c.items) < maxLines && max(len(c.text), size) < bufferLen && !c.isLast {
-		if l, ok := s.nextLine(c); ok {
-			c.items = append(c.items, item[T]{line: l})
-			size += len(l.Text)
+		if it, ok := s.nextItem(c); ok {
+			size += len(it.line.Text)
+			if hasTooManyValues(it.line.Text) {
+				it.line.Text, it.line.Loss, it.spilled = nil, lossTooWide, nil
+			}
+			c.items = append(c.items, it)
 		}
-		c.isLast = s.err != nil && len(s.pending) == 0
+		c.isLast = s.err != nil && s.pending.len() == 0
 	}
 	if max(cap(c.text), size) > longChunk {
 		c.consumed = make(chan struct{})

@@ -21,7 +21,7 @@ const (
 // Values of [Line.Loss] for a line that exceeds a limit.
 var (
 	lossTooLong = fmt.Sprintf("skipped a line longer than %d MiB", MaxLine>>20)
-	lossTooWide = "skipped a line with more than " + humanize.Thousands(maxValues) + " JSON values"
+	lossTooWide = "skipped an entry with more than " + humanize.Thousands(maxValues) + " JSON values"
 	lossTooDeep = fmt.Sprintf("skipped a line whose JSON is nested too deeply to search in %d passes", maxPasses)
 )
 

@@ -89,6 +89,32 @@ func TestTooManyValuesAreALoss(t *testing.T) {
 	}
 }
 
+func TestWideRecordHidesNoOther(t *testing.T) {
+	wide := `{"N":4,"b":[` + strings.Repeat("0,", 500_000) + "0]}"
+	files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, []byte(`{"events":[{"N":2},`+wide+`,{"N":6}]}`))}}, format)
+	must(t, err)
+	defer files.Close()
+	r := logscan.Read(t.Context(), files, func(l *logscan.Line, text *string) (time.Time, bool) {
+		*text = string(l.Text) + l.Loss
+		return time.Time{}, true
+	})
+	defer r.Close()
+
+	var got []string
+	for r.More() {
+		got = append(got, *r.Item())
+	}
+	expect.Equal(t, "lines", got, []string{`{"N":2}`, "skipped an entry with more than 500,000 JSON values", `{"N":6}`})
+}
+
+// Without its newlines, another container's text looks like the fragments of one endless line.
+func TestPlainTextIsNoOversizedLine(t *testing.T) {
+	line := `{"log":"` + strings.Repeat("x", 128<<10) + ` {ok}","stream":"stderr"}` + "\n"
+	all, err := losses(t, string(logOf(2))+strings.Repeat(line, 257), format)
+	must(t, err)
+	expect.Equal(t, "losses", len(all), 0)
+}
+
 func TestLongLinesAreNotReadAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := bytes.Repeat([]byte(`{"N":2,"b":"`+strings.Repeat("x", 2<<20)+"\"}\n"), 3)

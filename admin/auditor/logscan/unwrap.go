@@ -31,18 +31,10 @@ type content struct {
 	origin    string
 }
 
-// read unwraps line. The returned records may share memory with line.
-func (u *unwrapper) read(line []byte) content {
-	found := u.unwrap(line)
-	if hasTooManyValues(found.rest) || slices.ContainsFunc(found.records, hasTooManyValues) {
-		return skipped(lossTooWide)
-	}
-	return found
-}
-
 func skipped(loss string) content { return content{overLimit: true, loss: loss} }
 
-func (u *unwrapper) unwrap(line []byte) content {
+// read unwraps line. The returned records may share memory with line.
+func (u *unwrapper) read(line []byte) content {
 	line = bytes.TrimPrefix(line, []byte("\ufeff"))
 	if u.isPlain(line) {
 		return content{records: [][]byte{trimObject(line)}}
@@ -105,6 +97,10 @@ func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) (text 
 	}
 
 	if !continues {
+		// Plain text whose newlines a shipper has removed would otherwise add up to an oversized line.
+		if isPlainText(fragment) {
+			return nil, true
+		}
 		u.buffered += len(stream)
 	}
 	if u.buffered += len(fragment); u.buffered > MaxLine {
@@ -124,6 +120,11 @@ func (u *unwrapper) join(stream string, fragment []byte, isFragment bool) (text 
 	}
 	u.fragments[stream] = text
 	return text, true
+}
+
+// isPlainText reports whether no record can begin in a fragment, whatever follows it.
+func isPlainText(fragment []byte) bool {
+	return indexCandidate(fragment) < 0 && !bytes.HasSuffix(bytes.TrimRight(fragment, whitespace+`\`), []byte{'{'})
 }
 
 // cutLine parses a line written by a container runtime or log shipper that splits long
