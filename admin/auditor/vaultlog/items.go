@@ -93,6 +93,9 @@ func (e *Entry) readData() {
 		}
 		e.addItem(&in, &out, i < len(results))
 	}
+	if moreResults { // otherwise, failed items could hide the signatures after them
+		e.Items = append(e.Items, Item{Signed: true})
+	}
 }
 
 // addItem appends an item to e.Items. inBatchResults reports whether batch_results has an

@@ -197,15 +197,16 @@ func FuzzLog(f *testing.F) {
 }
 
 // The first items of an oversized batch are still returned, so that padding does not hide them.
+// Skipped results count as a signature, because failed items may have been the padding.
 func TestBatchLimit(t *testing.T) {
 	list := func(n int) string { return "[" + strings.Repeat("{},", n-1) + "{}]" }
 	for name, test := range map[string]struct {
 		kind, request, response string
-		damaged                 int
+		damaged, signed         int
 	}{
 		"at the limit": {kind: "response", request: list(10_000), response: list(10_000)},
 		"inputs":       {kind: "response", request: list(10_001), response: list(1), damaged: 1},
-		"results":      {kind: "response", request: list(1), response: list(10_001), damaged: 1},
+		"results":      {kind: "response", request: list(1), response: list(10_001), damaged: 1, signed: 1},
 		"no response":  {kind: "request", request: list(10_001), response: "null", damaged: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -214,7 +215,8 @@ func TestBatchLimit(t *testing.T) {
 			if len(all) != 1 {
 				t.Fatalf("got %d entries, want 1", len(all))
 			}
-			expect.Equal(t, "items", len(all[0].items), 10_000)
+			expect.Equal(t, "items", len(all[0].items), 10_000+test.signed)
+			expect.Equal(t, "the last item is signed", all[0].items[len(all[0].items)-1].signed, test.signed > 0 || test.response == list(1))
 			expect.Equal(t, "stats.Damaged", stats.Damaged, test.damaged)
 		})
 	}
