@@ -18,7 +18,7 @@ func liveHeap() int64 {
 	runtime.GC()
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
-	return int64(stats.HeapAlloc) //nolint:gosec // G115: a heap is far smaller
+	return int64(stats.HeapAlloc)
 }
 
 func TestLongLinesWaitOnDisk(t *testing.T) {
