@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"bytes"
 	"iter"
 	"slices"
 	"strings"
@@ -85,10 +86,10 @@ func claimsOf(token []strictjson.Member) claimSet {
 	for m := range allMembers(token) {
 		var text string
 		var list []string
-		switch {
-		case m.Decode(&text):
+		switch { // a failed Decode is slow
+		case bytes.HasPrefix(m.Value, []byte(`"`)) && m.Decode(&text):
 			set.texts[m.Name] = []string{text}
-		case m.Decode(&list):
+		case bytes.HasPrefix(m.Value, []byte("[")) && m.Decode(&list):
 			set.texts[m.Name] = list
 		}
 		for _, text := range set.texts[m.Name] {

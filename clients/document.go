@@ -20,9 +20,9 @@ type Document struct {
 // paths of key and CA files.
 func ParseDocument(path, text string) *Document { return ParseCached(nil, path, text) }
 
-// ParseCached is like [ParseDocument], but takes the syntax tree from cache.
-func ParseCached(cache strictyaml.Cache, path, text string) *Document {
-	contents, violations := parse(path, []byte(text), Config{Cache: cache}, caReader{}, nil)
+// ParseCached is like [ParseDocument], but takes the result from cache if it can.
+func ParseCached(cache *Cache, path, text string) *Document {
+	contents, violations := parseOnce(path, []byte(text), Config{Cache: cache}, caReader{}, nil)
 	return &Document{Violations: violations, contents: contents}
 }
 

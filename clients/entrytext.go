@@ -8,7 +8,6 @@ import (
 	"crypto/sha256"
 	"math"
 	"regexp"
-	"slices"
 	"strings"
 
 	"signet/internal/strictyaml"
@@ -43,7 +42,7 @@ func newItem(heading string) *item {
 }
 
 var (
-	entryKeyPattern = regexp.MustCompile(`(?:^|[{,])\s*["']?(id|name)["']?\s*:\s*(?:&[^\s\[\]{},]+\s+)?["']?([\w.~@/-]+)`)
+	entryKeyPattern = regexp.MustCompile(`^\s*["']?(id|name)["']?\s*:\s*(?:&[^\s\[\]{},]+\s+)?["']?([\w.~@/-]+)`)
 	// openerPattern matches a line whose value follows on the next lines.
 	openerPattern = regexp.MustCompile(`:(\s+[&!|>]\S*)*(\s*[\[{])?$`)
 	// flowListPattern matches a heading whose list follows on the same line.
@@ -74,10 +73,10 @@ func sumEntries(text string) entrySums {
 	return sums
 }
 
-// findAll returns the submatches of a pattern whose every match contains one of the clues. Few texts
-// have a clue, and looking for one is many times faster than running the pattern.
-func findAll(pattern *regexp.Regexp, text string, clues ...string) [][]string {
-	if !slices.ContainsFunc(clues, func(clue string) bool { return strings.Contains(text, clue) }) {
+// findAll returns the submatches of a pattern whose every match contains the clue. Few texts
+// have the clue, and looking for it is many times faster than running the pattern.
+func findAll(pattern *regexp.Regexp, text, clue string) [][]string {
+	if !strings.Contains(text, clue) {
 		return nil
 	}
 	return pattern.FindAllStringSubmatch(text, -1)
@@ -174,12 +173,21 @@ func (it *item) add(line, code string) (column int) {
 	}
 
 	if it.flow || column == it.column {
-		for _, match := range findAll(entryKeyPattern, setting, "id", "name") {
-			counts := match[1] == "id" || it.heading != "clients" // a client's rule may require a name
-			if counts && (it.flow || strings.HasPrefix(setting, match[0])) {
+		it.addKeys(setting)
+	}
+	return column
+}
+
+// addKeys adds the ID or name at the start of text, and in braces also those of later settings.
+func (it *item) addKeys(text string) {
+	for setting := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '{' || r == ',' }) {
+		if match := entryKeyPattern.FindStringSubmatch(setting); match != nil {
+			if match[1] == "id" || it.heading != "clients" { // a client's rule may require a name
 				it.keys = append(it.keys, entryKey{match[1], match[2]})
 			}
 		}
+		if !it.flow {
+			return
+		}
 	}
-	return column
 }

@@ -11,10 +11,13 @@ const (
 	largeSize = 256 << 10
 	// largeCount is about the number of clients in files of that size.
 	largeCount = 1500
-	// loadGCPercent is the highest GOGC during such a load. The old clients, the new clients and
+	// reloadGCPercent is the highest GOGC during such a reload. The old clients, the new clients and
 	// the syntax tree are each a dozen times larger than the files, and Signet's usual GOGC of
 	// 200 would let the heap grow to three times their sum.
-	loadGCPercent = 25
+	reloadGCPercent = 15
+	// firstGCPercent is the same for the first load, which has no old clients. It stays below the
+	// peak of a reload with far fewer collections.
+	firstGCPercent = 100
 )
 
 // gcMu is held while GOGC is lowered, because the setting applies to the whole process.
@@ -23,13 +26,18 @@ var gcMu sync.Mutex
 // conserveMemory calls [lowerGOGC] if the files are large. It counts unchanged files too, because
 // a merge goes through all clients.
 func (r *Registry) conserveMemory() (done func()) {
+	percent := reloadGCPercent
+	if r.current.Load().clients == nil {
+		percent = firstGCPercent
+	}
+
 	var size int64
 	for _, f := range r.files {
 		if info, err := os.Stat(f.path); err == nil {
 			size += info.Size()
 		}
 		if size >= largeSize {
-			return lowerGOGC()
+			return lowerGOGC(percent)
 		}
 	}
 	return func() {}
@@ -38,10 +46,10 @@ func (r *Registry) conserveMemory() (done func()) {
 // lowerGOGC makes the garbage collector run more often until done is called. That call
 // also returns the freed memory to the OS, which an idle process would otherwise hold for
 // minutes.
-func lowerGOGC() (done func()) {
+func lowerGOGC(percent int) (done func()) {
 	gcMu.Lock()
-	usual := debug.SetGCPercent(loadGCPercent)
-	if usual < loadGCPercent { // the operator chose a lower value, or GOGC=off
+	usual := debug.SetGCPercent(percent)
+	if usual < percent { // the operator chose a lower value, or GOGC=off
 		debug.SetGCPercent(usual)
 	}
 	return func() {

@@ -8,9 +8,9 @@ import (
 // This test does not run in parallel, because it changes GOGC.
 func TestConserveMemoryLowersAndRestoresGOGC(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
-	for usual, want := range map[int]int{200: loadGCPercent, 10: 10, -1: -1} {
+	for usual, want := range map[int]int{200: reloadGCPercent, 10: 10, -1: -1} {
 		debug.SetGCPercent(usual)
-		done := lowerGOGC()
+		done := lowerGOGC(reloadGCPercent)
 		during := debug.SetGCPercent(want)
 		done()
 		if after := debug.SetGCPercent(usual); during != want || after != usual {

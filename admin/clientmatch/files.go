@@ -7,11 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"signet/clients"
 	"signet/internal/humanize"
 )
-
-// maxFiles is about one test file for each client that a clients file can hold.
-const maxFiles = 20_000
 
 // Files returns dir if it is not a directory, or else the files in it and its subdirectories. It
 // leaves out only hidden files, Markdown and lists of owners, so that a test with a mistyped extension
@@ -29,8 +27,8 @@ func Files(dir string) (paths []string, err error) {
 		case hidden && entry.IsDir():
 			return fs.SkipDir
 		case hidden || entry.IsDir() || isAboutTests(entry.Name()):
-		case len(paths) == maxFiles:
-			return fmt.Errorf("%s has more than %s files; check that it is the directory of tests", dir, humanize.Thousands(maxFiles))
+		case len(paths) == clients.MaxFiles:
+			return fmt.Errorf("%s has more than %s files; check that it is the directory of tests", dir, humanize.Thousands(clients.MaxFiles))
 		default:
 			paths = append(paths, filepath.Join(dir, name))
 		}

@@ -25,6 +25,28 @@ func (s source) entries(id string) (list strictyaml.List, indexes []int) {
 	return list, indexes
 }
 
+// isolate returns the text without the entries of other clients, and a function that restores them
+// after an edit within the client's own entry. It keeps them if it cannot locate that entry.
+func (s source) isolate(id string) (text string, restore func(edited string) string) {
+	list, indexes := s.entries(id)
+	if len(indexes) != 1 {
+		return s.Text, func(edited string) string { return edited }
+	}
+
+	spanOf := func(i int) strictyaml.Span {
+		item := list.Items[i]
+		if list.InBrackets {
+			return item.Span
+		}
+		return strictyaml.Span{Start: s.LineStart(item.Dash), End: s.nextLine(item.End)}
+	}
+	own := spanOf(indexes[0])
+	head, tail := s.Text[:spanOf(0).Start], s.Text[spanOf(len(list.Items)-1).End:]
+	return head + s.textOf(own) + tail, func(edited string) string {
+		return replace(s.Text, own, strings.TrimSuffix(strings.TrimPrefix(edited, head), tail))
+	}
+}
+
 func hasID(entry *strictyaml.Map, id string) bool { return entry.String("id", "") == id }
 
 func (s source) textOf(span strictyaml.Span) string { return s.Text[span.Start:span.End] }

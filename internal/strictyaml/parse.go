@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -30,9 +31,9 @@ func parse(data []byte) (root *node, failure *syntaxError) {
 	}()
 
 	text := prepare(data)
-	loader, err := yaml.NewLoader(strings.NewReader(text), yaml.WithPlugin(depthLimit{}, anyAlias{}))
+	loader, err := yaml.NewLoader(bytes.NewReader(text), yaml.WithPlugin(depthLimit{}, anyAlias{}))
 	if err != nil {
-		return nil, describeError(err, text)
+		return nil, describeError(err, string(text))
 	}
 
 	for {
@@ -40,7 +41,7 @@ func parse(data []byte) (root *node, failure *syntaxError) {
 		if err := loader.Load(&document); errors.Is(err, io.EOF) {
 			return root, nil
 		} else if err != nil {
-			return nil, describeError(err, text)
+			return nil, describeError(err, string(text))
 		}
 
 		b := builder{anchors: map[string]anchor{}}
@@ -59,17 +60,20 @@ func parse(data []byte) (root *node, failure *syntaxError) {
 
 // prepare returns a text with the same values on the same lines as data, in the form that the
 // library reads best.
-func prepare(data []byte) string {
+func prepare(data []byte) []byte {
 	// A file that was converted twice ends its lines in \r\r\n, which would count as two.
-	text := strings.ReplaceAll(string(joinSurrogates(data)), "\r\r\n", "\n")
+	if data = joinSurrogates(data); bytes.Contains(data, []byte("\r\r\n")) { // ReplaceAll always copies
+		data = bytes.ReplaceAll(data, []byte("\r\r\n"), []byte("\n"))
+	}
 
 	// The library keeps every token of a JSON file until it knows that no colon follows the last
 	// brace. None can if the first brace is on the line of a document marker.
+	text := string(data)
 	if at := nextToken(text, 0); strings.HasPrefix(text[at:], "{") {
 		at = strings.LastIndexByte(text[:at], '\n') + 1
-		return text[:at] + "--- " + text[at:]
+		return slices.Concat(data[:at], []byte("--- "), data[at:])
 	}
-	return text
+	return data
 }
 
 // describeError describes an error that the library returned for text.

@@ -29,6 +29,10 @@ func (e *Error) Error() string { return fmt.Sprintf("line %d: %s; %s", e.Line, P
 // encodings were joined. A caller that only searches for ASCII, such as a PEM block or a JWT,
 // can therefore ignore the error.
 func Decode(data []byte) ([]byte, error) {
+	if len(data) > 0 && data[0] < utf8.RuneSelf && Validate(data) == nil {
+		return data, nil // there is no byte order mark, so spare a large file the copy
+	}
+
 	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // replaces what it cannot decode
 	err := Validate(text)
 

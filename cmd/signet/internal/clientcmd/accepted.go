@@ -1,6 +1,7 @@
 package clientcmd
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,6 +29,9 @@ func (t *target) checkAccepted(text, edited string) error {
 	errs := draft.Errors()
 	if len(errs) == 0 {
 		return nil
+	}
+	if errors.Is(errs[0], clients.ErrTooManyFiles) {
+		return fmt.Errorf("replicas would reject the client: %w", errs[0])
 	}
 
 	var reasons []string
