@@ -19,7 +19,13 @@ type builder struct {
 // An anchor is a value that an alias may stand for.
 type anchor struct {
 	node node
-	size int // expanded size in bytes
+	size extent
+}
+
+// An extent is the size of a value with its aliases expanded.
+type extent struct {
+	bytes int
+	depth int // levels of lists and mappings around the deepest item
 }
 
 // valueOverhead is the number of bytes added to each value's size. It accounts for a list
@@ -33,19 +39,23 @@ func (b *builder) fail(line int, problem, remedy string) {
 }
 
 // build converts y, which it takes apart, and returns the expanded size of the result.
-func (b *builder) build(y *yaml.Node) (n node, size int) {
+func (b *builder) build(y *yaml.Node) (n node, size extent) {
 	if y.Kind == yaml.AliasNode {
 		return b.resolve(y)
 	}
 
 	n = node{form: y.Kind, style: y.Style, line: y.Line, text: y.Value, items: make([]node, len(y.Content))}
-	size = len(n.text) + valueOverhead
+	size.bytes = len(n.text) + valueOverhead
 	delete(b.anchors, y.Anchor) // prevents recursive aliases
 	for i, child := range y.Content {
 		item, itemSize := b.build(child)
 		y.Content[i] = nil // so that the two trees are never both in memory
 		n.items[i] = item
-		size += itemSize
+		size.bytes += itemSize.bytes
+		size.depth = max(size.depth, itemSize.depth+1)
+	}
+	if size.depth > maxNesting {
+		b.fail(n.line, errTooDeep.Error(), "use fewer levels, counting those that an alias stands for")
 	}
 
 	switch {
@@ -82,15 +92,15 @@ func (b *builder) build(y *yaml.Node) (n node, size int) {
 	return n, size
 }
 
-func (b *builder) resolve(alias *yaml.Node) (n node, size int) {
+func (b *builder) resolve(alias *yaml.Node) (n node, size extent) {
 	target, found := b.anchors[alias.Value]
 	if !found {
 		target = anchor{node: node{kind: aliasKind, line: alias.Line, text: alias.Value}}
 	}
 
-	if b.expandedBytes += target.size; b.expandedBytes > MaxSize {
+	if b.expandedBytes += target.size.bytes; b.expandedBytes > MaxSize {
 		b.fail(0, "aliases expand to more than 4 MiB", "use fewer aliases, or check the file path")
-		return node{}, 0
+		return node{}, extent{}
 	}
 	target.node.form, target.node.properties = yaml.AliasNode, 0
 	return target.node, target.size
@@ -115,7 +125,7 @@ func (b *builder) finishMapping(n *node) {
 		colons := strings.Count(key.text, ":")
 		url := value.kind != omittedKind && colons == strings.Count(key.text, ":/")
 		if n.isFlow() && key.isPlain() && colons > 0 && !url {
-			b.fail(key.line, "invalid YAML: no space after the colon of a key", "write {key: value}, and quote a key that contains a colon")
+			b.fail(key.line, "invalid YAML: a key contains a colon, or has no space after the colon", "write {key: value}, and quote a key that contains a colon")
 		}
 	}
 }
