@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"signet/admin/clientsfile"
 	"signet/clients"
@@ -254,6 +255,8 @@ func TestIsUnchanged(t *testing.T) {
 
 	testutil.WriteFile(t, c.Path, commonEntries+"  - {id: edited, sessions: all}\n")
 	reloadAndCheck(map[string]bool{"same": true, "job": true, "key": true, "file": true, "edited": false, "removed": false})
+	mustSucceed(t, os.Chtimes(keyFile, time.Time{}, time.Unix(1, 0)))
+	reloadAndCheck(map[string]bool{"file": true})
 	testutil.WriteFile(t, keyFile, key+"\n")
 	reloadAndCheck(map[string]bool{"same": true, "job": true, "key": true, "file": false})
 }

@@ -4,9 +4,13 @@ package clients
 // thousands.
 
 import (
+	"crypto/sha256"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"signet/internal/jws"
+	"signet/internal/regularfile"
 )
 
 // A stamp holds the metadata that changes whenever a file or directory does. Unlike the mtime,
@@ -75,14 +79,35 @@ func (w *watch) needsRead(current stamp, now func() time.Time) bool {
 	return true
 }
 
-// A stampReader examines each key file at most once, because thousands of clients files may share one.
-type stampReader map[string]stamp
+// keySums holds the hash of each key file, keyed by path. A poll examines each file at most once,
+// because thousands of clients files may share one. The zero value is ready to use.
+type keySums struct{ previous, current map[string]keySum }
 
-func (r stampReader) read(path string) stamp {
-	s, ok := r[path]
-	if !ok {
-		s = workingDirectory.stamp(path)
-		r[path] = s
+type keySum struct {
+	watch watch
+	sum   [sha256.Size]byte // hash of the contents, or of the read error
+}
+
+// startPoll makes read examine the files again, and forgets those that the last poll did not use.
+func (s *keySums) startPoll() { s.previous, s.current = s.current, nil }
+
+// read returns the hash of a key file, which it reads only if the stamp calls for it. The stamp
+// itself would not do, because a chmod or a rewrite of the same keys changes it too.
+func (s *keySums) read(path string, now func() time.Time) [sha256.Size]byte {
+	k, ok := s.current[path]
+	if ok {
+		return k.sum
 	}
-	return s
+
+	if k = s.previous[path]; k.watch.needsRead(workingDirectory.stamp(path), now) {
+		data, err := regularfile.Read(path, jws.MaxKeysSize)
+		if k.sum = sumOfRead(data, err); err != nil {
+			k.watch = watch{}
+		}
+	}
+	if s.current == nil {
+		s.current = map[string]keySum{}
+	}
+	s.current[path] = k
+	return k.sum
 }

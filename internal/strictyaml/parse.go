@@ -19,7 +19,8 @@ type syntaxError struct {
 	problem, remedy string
 }
 
-const syntaxRemedy = "check this line and the one above for a missing space after : or -, inconsistent indentation, tabs, and unclosed brackets or quotes"
+const syntaxRemedy = "quote a value that contains punctuation, put a space before # and after : or -, and " +
+	"check this line and the one above for inconsistent indentation, tabs, non-ASCII anchors, deep nesting, and unclosed brackets or quotes"
 
 // parse returns the top-level value of data, or nil if there is none. It recovers from panics in
 // the library, because a bad file must not crash a running service.
@@ -62,19 +63,33 @@ func parse(data []byte) (root *node, failure *syntaxError) {
 // library reads best.
 func prepare(data []byte) []byte {
 	// A file that was converted twice ends its lines in \r\r\n, which would count as two.
-	if data = joinSurrogates(data); bytes.Contains(data, []byte("\r\r\n")) { // ReplaceAll always copies
+	if bytes.Contains(data, []byte("\r\r\n")) { // ReplaceAll always copies
 		data = bytes.ReplaceAll(data, []byte("\r\r\n"), []byte("\n"))
+	}
+
+	text := string(data)
+	first := nextToken(text, 0)
+	body := first
+	if strings.HasPrefix(text[first:], "---") && first == lineStart(text, first) && skipSpace(text, first+3) > first+3 {
+		body = nextToken(text, first+3)
+	}
+	if !strings.HasPrefix(text[body:], "{") {
+		return data
 	}
 
 	// The library keeps every token of a JSON file until it knows that no colon follows the last
 	// brace. None can if the first brace is on the line of a document marker.
-	text := string(data)
-	if at := nextToken(text, 0); strings.HasPrefix(text[at:], "{") {
-		at = strings.LastIndexByte(text[:at], '\n') + 1
-		return slices.Concat(data[:at], []byte("--- "), data[at:])
+	head := text[:body]
+	switch line := lineStart(text, body); {
+	case first == body:
+		head = text[:line] + "--- " + text[line:body]
+	case first < line: // the marker is on an earlier line, and becomes a comment
+		head = text[:first] + "#" + text[first:line] + "--- " + text[line:body]
 	}
-	return data
+	return slices.Concat([]byte(head), joinSurrogates(data[body:]))
 }
+
+func lineStart(text string, at int) int { return strings.LastIndexAny(text[:at], "\r\n") + 1 }
 
 // describeError describes an error that the library returned for text.
 func describeError(err error, text string) *syntaxError {
@@ -94,6 +109,9 @@ func describeError(err error, text string) *syntaxError {
 	problem := "invalid YAML: " + e.Message
 	if strings.HasSuffix(e.ContextMsg, "an alias") {
 		return &syntaxError{line, "invalid YAML: found a * that does not start an alias", "quote a string that starts with *"}
+	}
+	if strings.Contains(e.Message, "invalid Unicode character escape") { // such as a surrogate pair outside JSON
+		return &syntaxError{line, problem, "write the character itself instead of its escape"}
 	}
 	if start > 0 && start < line && !strings.Contains(e.ContextMsg, "block") {
 		problem += fmt.Sprintf(" %s that starts on line %d", e.ContextMsg, start)

@@ -102,6 +102,7 @@ func TestNewClientErrorsIncludeRemedy(t *testing.T) {
 	}{
 		{"--id demo", clitest.ExitFailed, "client demo already exists at " + file},
 		{"--id a --assertion ci", clitest.ExitUsage, "got a string; use a mapping such as '{issuer: ci, subject: deploy}'"},
+		{"--id a --own-claims {https://example.com:8443/t:}", clitest.ExitUsage, "quote a key that contains a colon"},
 		{"--id a --users okta", clitest.ExitUsage, "got a string; use a mapping such as '{issuer: okta, audience: 0oa1}'"},
 		{"--id a --certificate ca.pem", clitest.ExitUsage, "got a string; use a mapping such as '{ca_cert: "},
 	} {
