@@ -198,9 +198,9 @@ func (in *incident) switchMethod(t *testing.T, method, settings, boundTo, initFl
 }
 
 // rebind runs the runbook's command that binds the roles to new identities.
-func (in *incident) rebind(t *testing.T, issuer, keeper string) string {
+func (in *incident) rebind(t *testing.T, issuer, keeper string) {
 	t.Helper()
-	return in.term.run(t, in.page.BlockWith(t, "--bound-to", "NEW_KEEPER", keeper, "NEW", issuer))
+	in.term.run(t, in.page.BlockWith(t, "--bound-to", "NEW_KEEPER", keeper, "NEW", issuer))
 }
 
 func (in *incident) useJWT(t *testing.T) (lockOut func()) {

@@ -151,7 +151,7 @@ var vaultCommands = map[string]func(client *hashicorp.Client, flags map[string]s
 		for _, key := range keys {
 			fmt.Println(key)
 		}
-		return nil, nil
+		return nil, nil //nolint:nilnil // no secret is left to print
 	},
 	"delete": func(client *hashicorp.Client, _ map[string]string, words []string) (*hashicorp.Secret, error) {
 		return client.Logical().Delete(words[0])
