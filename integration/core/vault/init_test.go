@@ -119,6 +119,8 @@ func TestInit(t *testing.T) {
 	for _, path := range []string{"sys/auth/approle", "sys/mounts/transit"} {
 		vault.Must(t, http.MethodDelete, path, nil)
 	}
+	signetInit().Want(t, 1, "--new-keys") // the revocation log shows that the keys may only have moved
+	vault.Must(t, http.MethodDelete, "sys/mounts/signet-revocations", nil)
 	out = signetInit().Want(t, 0).Output()
 	if n := strings.Count(out, "written      credential"); n != 4 {
 		t.Errorf("after Vault lost its data: got %d new credentials, want 4\n%s", n, out)
