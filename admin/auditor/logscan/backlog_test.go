@@ -21,7 +21,7 @@ func liveHeap() int64 {
 	return int64(stats.HeapAlloc)
 }
 
-func TestLongLinesWaitOnDisk(t *testing.T) {
+func TestLargeLinesWaitOnDisk(t *testing.T) {
 	const files, size = 8, 4 << 20
 	recordOf := func(n, length int) string {
 		return fmt.Sprintf(`{"Time":%q,"N":%d,"Text":"%s"}`, noon.Add(time.Duration(n)*time.Second).Format(time.RFC3339), n, strings.Repeat("x", length))

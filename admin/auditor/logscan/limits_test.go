@@ -115,7 +115,7 @@ func TestPlainTextIsNoOversizedLine(t *testing.T) {
 	expect.Equal(t, "losses", len(all), 0)
 }
 
-func TestLongLinesAreNotReadAhead(t *testing.T) {
+func TestLargeLinesAreNotReadAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := bytes.Repeat([]byte(`{"N":2,"b":"`+strings.Repeat("x", 2<<20)+"\"}\n"), 3)
 		files, err := logscan.Open(logscan.Source{Paths: []string{writeLog(t, log)}}, format)
