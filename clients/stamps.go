@@ -99,9 +99,11 @@ func (s *keySums) read(path string, now func() time.Time) [sha256.Size]byte {
 		return k.sum
 	}
 
-	if k = s.previous[path]; k.watch.needsRead(workingDirectory.stamp(path), now) {
+	k = s.previous[path]
+	if k.watch.needsRead(workingDirectory.stamp(path), now) {
 		data, err := regularfile.Read(path, jws.MaxKeysSize)
-		if k.sum = sumOfRead(data, err); err != nil {
+		k.sum = sumOfRead(data, err)
+		if err != nil {
 			k.watch = watch{}
 		}
 	}
