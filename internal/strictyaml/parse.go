@@ -17,6 +17,11 @@ import (
 type syntaxError struct {
 	line            int
 	problem, remedy string
+	invalid         bool // the text breaks YAML's grammar, and not a limit or rule of Signet's
+}
+
+func invalidYAML(line int, problem, remedy string) *syntaxError {
+	return &syntaxError{line: line, problem: "invalid YAML: " + problem, remedy: remedy, invalid: true}
 }
 
 const syntaxRemedy = "quote a value that contains punctuation, put a space before # and after : or -, and " +
@@ -52,7 +57,7 @@ func parse(data []byte) (root *node, failure *syntaxError) {
 			return nil, b.err
 		case body.kind == omittedKind: // such as after a final ---
 		case root != nil:
-			return nil, &syntaxError{body.line, "the file contains more than one YAML document", "use a single document, without --- separators"}
+			return nil, &syntaxError{line: body.line, problem: "the file contains more than one YAML document", remedy: "use a single document, without --- separators"}
 		default:
 			root = &body
 		}
@@ -95,7 +100,7 @@ func lineStart(text string, at int) int { return strings.LastIndexAny(text[:at],
 func describeError(err error, text string) *syntaxError {
 	e, ok := errors.AsType[*yaml.LoadError](err)
 	if !ok {
-		return &syntaxError{0, "invalid YAML: the parser failed", syntaxRemedy}
+		return invalidYAML(0, "the parser failed", syntaxRemedy)
 	}
 
 	// The parser notices a missing colon only at the next key, and it may notice an unclosed
@@ -106,17 +111,17 @@ func describeError(err error, text string) *syntaxError {
 		line = start
 	}
 
-	problem := "invalid YAML: " + e.Message
+	problem := e.Message
 	if strings.HasSuffix(e.ContextMsg, "an alias") {
-		return &syntaxError{line, "invalid YAML: found a * that does not start an alias", "quote a string that starts with *"}
+		return invalidYAML(line, "found a * that does not start an alias", "quote a string that starts with *")
 	}
 	if strings.Contains(e.Message, "invalid Unicode character escape") { // such as a surrogate pair outside JSON
-		return &syntaxError{line, problem, "write the character itself instead of its escape"}
+		return invalidYAML(line, problem, "write the character itself instead of its escape")
 	}
 	if start > 0 && start < line && !strings.Contains(e.ContextMsg, "block") {
 		problem += fmt.Sprintf(" %s that starts on line %d", e.ContextMsg, start)
 	}
-	return &syntaxError{min(line, lastLine), problem, syntaxRemedy}
+	return invalidYAML(min(line, lastLine), problem, syntaxRemedy)
 }
 
 // surrogatePair also matches an escaped backslash, which must not be taken for the start of a pair.

@@ -1,6 +1,7 @@
 package strictyaml
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -125,7 +126,7 @@ func (b *builder) finishMapping(n *node) {
 		colons := strings.Count(key.text, ":")
 		url := value.kind != omittedKind && colons == strings.Count(key.text, ":/")
 		if n.isFlow() && key.isPlain() && colons > 0 && !url {
-			b.fail(key.line, "invalid YAML: a key contains a colon, or has no space after the colon", "write {key: value}, and quote a key that contains a colon")
+			b.err = cmp.Or(b.err, invalidYAML(key.line, "a key contains a colon, or has no space after the colon", "write {key: value}, and quote a key that contains a colon"))
 		}
 	}
 }
