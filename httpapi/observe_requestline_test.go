@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"signet/admin/auditor/apilog"
-	"signet/admin/auditor/logscan"
+	"signet/auditor/apilog"
+	"signet/auditor/logscan"
 	"signet/signer"
 	"signet/testutil/expect"
 )

@@ -16,7 +16,7 @@ import (
 	"signet/httpapi"
 	"signet/httpapi/openapitest"
 	"signet/internal/dpop/dpoptest"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/testutil"
 	"signet/testutil/expect"
 )

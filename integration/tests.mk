@@ -13,7 +13,7 @@ SHIPPED := integration/shipped/... deploy/...
 
 # These packages have no concurrency, so they run without the race detector.
 # integration/shipped/build/makefile_test.go checks that.
-SEQUENTIAL := admin/auditor/apilog admin/auditor/reconcile internal/strictyaml
+SEQUENTIAL := auditor/apilog auditor/reconcile internal/strictyaml
 
 # Simulations, failovers and checks of HTML layout are slow, so only `make test-long` runs them.
 LONG := ^TestLong
@@ -21,8 +21,8 @@ LONG_PACKAGES = $(sort $(patsubst ./%/,%,$(dir $(shell find . -path './.*' -prun
   -o -name '*_test.go' -exec grep -l '^func TestLong' {} +))))
 # These packages' long tests have large inputs or drive a browser, so only `make soak` runs them
 # with the race detector.
-LONG_STATIC := integration/core/auditing admin/auditor/logscan admin/auditor/reconcile \
-  admin/auditor/report/page admin/auditor/vaultlog cmd/signet/internal/clientcmd integration/tools/bench \
+LONG_STATIC := integration/core/auditing auditor/logscan auditor/reconcile \
+  auditor/report/page auditor/vaultlog cmd/signet/internal/clientcmd integration/tools/bench \
   internal/strictyaml server/status vaultkeys/signqueue
 
 # $(call packages,PATTERNS,EXCEPTIONS) lists the packages that match PATTERNS but not EXCEPTIONS.

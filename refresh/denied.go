@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redis/redisstate"
 )
 
 // AccessToken holds the access token claims that Denied needs.

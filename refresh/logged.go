@@ -8,7 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/internal/errmark"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-// A simulation checks the rules in `go doc ./redisstate` against random failures. The seed
+// A simulation checks the rules in `go doc ./redis/redisstate` against random failures. The seed
 // determines the steps, but not which shard a session has.
 type simulation struct {
 	*world

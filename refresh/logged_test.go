@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/refresh"
 	"signet/testutil"
 	"signet/testutil/expect"

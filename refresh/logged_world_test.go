@@ -16,7 +16,7 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/vaultkeys/revocationlog"

@@ -13,7 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"signet/internal/reqtrace"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/testutil/expect"

@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"signet/clients"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 )
 
 // runReports tells commands through Redis what this replica has loaded, until ctx is done.

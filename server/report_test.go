@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/signer"
 	"signet/testutil"
 	"signet/testutil/expect"

@@ -11,7 +11,7 @@ import (
 
 	"signet/clients"
 	"signet/config"
-	"signet/redisconn"
+	"signet/redis/redisconn"
 	"signet/refresh"
 	"signet/refresh/refreshtest"
 	"signet/testutil"

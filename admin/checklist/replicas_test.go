@@ -6,7 +6,7 @@ import (
 
 	"signet/admin/replicas"
 	"signet/clients"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 )
 
 type fixedReports struct {

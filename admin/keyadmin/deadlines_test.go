@@ -13,7 +13,7 @@ import (
 
 	"signet/admin/keyadmin"
 	"signet/internal/wait"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/signer"
 	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/signer"
 	"signet/testutil/expect"
 	"signet/vaultkeys/lifecycle"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/signer"
 )
 

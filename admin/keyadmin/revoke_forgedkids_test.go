@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"signet/admin/keyadmin"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/signer"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/admin/keyadmin"
-	"signet/redisconn"
-	"signet/redisstate"
+	"signet/redis/redisconn"
+	"signet/redis/redisstate"
 	"signet/testutil/redistest"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"signet/clients"
 	"signet/internal/humanize"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 )
 
 // maxListed limits the client IDs in a sentence.

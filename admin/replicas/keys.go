@@ -9,7 +9,7 @@ import (
 
 	"signet/config"
 	"signet/internal/humanize"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 )
 
 // Sites combines the reports of sites that each have their own Redis.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"signet/admin/replicas"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/testutil/expect"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"signet/clients"
 	"signet/internal/wait"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 )
 
 // Files holds this host's clients files. The zero value stands for a host that has none.

@@ -12,7 +12,7 @@ import (
 
 	"signet/admin/replicas"
 	"signet/clients"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/testutil"
 	"signet/testutil/expect"
 	"signet/testutil/pemtest"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"signet/internal/htmlpage"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/vaultkeys/revocationlog"
 )
 

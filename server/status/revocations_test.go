@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/vaultkeys/revocationlog"
 	"signet/vaultkeys/vaultapi"
 )

@@ -1,5 +1,5 @@
 // Package revocationlog keeps a bounded log of revocations in Vault's KV engine (version 2), so
-// that Redis can lose them without consequence. `go doc ./redisstate` has the rules by which a
+// that Redis can lose them without consequence. `go doc ./redis/redisstate` has the rules by which a
 // replica applies the log to Redis.
 //
 //	the stored format                    segment.go

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/signer"
 )
 

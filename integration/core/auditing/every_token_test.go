@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/logscan"
-	"signet/admin/auditor/vaultlog"
+	"signet/auditor/logscan"
+	"signet/auditor/vaultlog"
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/expect"

@@ -13,7 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"signet/admin/auditor/logscan/logscantest"
+	"signet/auditor/logscan/logscantest"
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/realtest"

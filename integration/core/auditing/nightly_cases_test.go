@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/logscan"
+	"signet/auditor/logscan"
 	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/pemtest"

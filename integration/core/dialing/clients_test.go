@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/redisconn"
+	"signet/redis/redisconn"
 	"signet/testutil"
 	"signet/testutil/pemtest"
 	"signet/testutil/redistest"

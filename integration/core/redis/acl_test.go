@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisconn"
+	"signet/redis/redisconn"
 	"signet/testutil/redistest"
 )
 

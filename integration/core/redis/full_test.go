@@ -9,8 +9,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisconn"
-	"signet/redisstate"
+	"signet/redis/redisconn"
+	"signet/redis/redisstate"
 	"signet/refresh"
 	"signet/testutil"
 	"signet/testutil/redistest"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
-	"signet/redisconn"
+	"signet/redis/redisconn"
 	"signet/testutil"
 	"signet/testutil/doctest"
 	"signet/testutil/realtest"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/redisconn"
+	"signet/redis/redisconn"
 	"signet/refresh"
 	"signet/testutil"
 	"signet/testutil/redistest"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/redisconn"
+	"signet/redis/redisconn"
 	"signet/testutil"
 	"signet/testutil/redistest"
 )

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/trace"
+	"signet/auditor/trace"
 	"signet/clients"
 	"signet/integration/harness"
 	"signet/testutil"

@@ -17,7 +17,7 @@ import (
 	"signet/config"
 	"signet/integration/harness"
 	"signet/issuer"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/refresh"
 	"signet/server/connect"
 	"signet/signer"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"signet/admin/auditor/reconcile"
-	"signet/admin/auditor/trace"
+	"signet/auditor/reconcile"
+	"signet/auditor/trace"
 	"signet/refresh"
 	"signet/testutil"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"signet/admin/auditor/logscan"
-	"signet/admin/auditor/reconcile"
+	"signet/auditor/logscan"
+	"signet/auditor/reconcile"
 	"signet/testutil/expect"
 )
 

@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
+	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/vaultkeys/vaultspec"
 )
 

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/logscan"
-	"signet/admin/auditor/reconcile"
-	"signet/admin/auditor/vaultlog"
+	"signet/auditor/logscan"
+	"signet/auditor/reconcile"
+	"signet/auditor/vaultlog"
 	"signet/testutil/expect"
 )
 

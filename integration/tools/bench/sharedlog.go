@@ -13,8 +13,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
-	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
+	"signet/auditor/vaultlog/vaultlogtest"
 )
 
 // These describe a busy deployment on a Vault that it shares with other teams.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 )

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/ledger"
-	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
+	"signet/auditor/ledger"
+	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil/expect"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/ledger"
+	"signet/auditor/ledger"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 )

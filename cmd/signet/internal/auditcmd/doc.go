@@ -1,6 +1,6 @@
 // Package auditcmd implements `signet audit`, whose commands read Vault's audit log and Signet's
 // issuance records. The package turns flags and signet.yaml into the input of the packages under
-// admin/auditor, which analyze the logs, and turns their results into output and an exit code.
+// auditor, which analyze the logs, and turns their results into output and an exit code.
 //
 // # How the logs are reconciled
 //

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 )
 

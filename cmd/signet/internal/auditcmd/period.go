@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"signet/admin/auditor/logscan"
+	"signet/auditor/logscan"
 	"signet/cmd/signet/internal/cli"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"signet/admin/auditor/reconcile"
-	"signet/admin/auditor/report"
+	"signet/auditor/reconcile"
+	"signet/auditor/report"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"

@@ -3,7 +3,7 @@ package auditcmd
 import (
 	"testing"
 
-	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/ledger"
-	"signet/admin/auditor/reconcile"
-	"signet/admin/auditor/report"
+	"signet/auditor/ledger"
+	"signet/auditor/reconcile"
+	"signet/auditor/report"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 	"signet/testutil/expect"

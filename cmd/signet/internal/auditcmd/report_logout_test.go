@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
+	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 )

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"signet/admin/auditor/vaultlog/vaultlogtest"
+	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 	"signet/testutil/seeded"

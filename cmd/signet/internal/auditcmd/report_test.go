@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/report"
 	"signet/audit"
 	"signet/audit/recordstest"
+	"signet/auditor/report"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
 	"signet/testutil/expect"
@@ -42,7 +42,7 @@ func newRecordsFile(t *testing.T) (path string, records *recordstest.Chain) {
 
 // vaultLog is the path of an audit log from a real Vault. It has no requests for the key
 // "es".
-const vaultLog = "../../../../admin/auditor/report/testdata/vault-1.21.2.log"
+const vaultLog = "../../../../auditor/report/testdata/vault-1.21.2.log"
 
 func TestAuditReport(t *testing.T) {
 	f := clitest.NewDeployment(t)

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"signet/admin/auditor/ledger"
-	"signet/admin/auditor/logscan"
-	"signet/admin/auditor/vaultlog/vaultlogtest"
 	"signet/audit"
 	"signet/audit/recordstest"
+	"signet/auditor/ledger"
+	"signet/auditor/logscan"
+	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil/expect"
 )

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"signet/admin/auditor/archive"
-	"signet/admin/auditor/logscan"
-	"signet/admin/auditor/trace"
+	"signet/auditor/archive"
+	"signet/auditor/logscan"
+	"signet/auditor/trace"
 	"signet/cmd/signet/internal/cli"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"signet/admin/auditor/logscan"
-	"signet/admin/auditor/trace"
+	"signet/auditor/logscan"
+	"signet/auditor/trace"
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/jws"
 	"signet/internal/textfile"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"signet/admin/auditor/trace"
+	"signet/auditor/trace"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/jws"

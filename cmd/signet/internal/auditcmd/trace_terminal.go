@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"signet/admin/auditor/trace"
 	"signet/audit"
+	"signet/auditor/trace"
 	"signet/cmd/signet/internal/cli"
 	"signet/internal/humanize"
 	"signet/refresh"

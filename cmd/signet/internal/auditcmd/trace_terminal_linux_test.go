@@ -11,9 +11,9 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"signet/admin/auditor/trace"
 	"signet/audit"
 	"signet/audit/recordstest"
+	"signet/auditor/trace"
 	"signet/cmd/signet/internal/cli"
 	"signet/cmd/signet/internal/clitest"
 	"signet/internal/finding"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"signet/admin/auditor/archive"
-	"signet/admin/auditor/logscan"
+	"signet/auditor/archive"
+	"signet/auditor/logscan"
 	"signet/internal/duration"
 )
 

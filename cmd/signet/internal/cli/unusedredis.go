@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"signet/config"
-	"signet/redisconn"
+	"signet/redis/redisconn"
 	"signet/server/connect"
 )
 

@@ -12,7 +12,7 @@ import (
 	"signet/internal/duration"
 	"signet/internal/finding"
 	"signet/internal/wait"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/server/connect"
 )
 

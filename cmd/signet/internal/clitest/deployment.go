@@ -12,10 +12,10 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/go-jose/go-jose/v4"
 
-	"signet/admin/auditor/logscan"
-	"signet/admin/auditor/records"
 	"signet/audit"
 	"signet/audit/schematest"
+	"signet/auditor/logscan"
+	"signet/auditor/records"
 	"signet/testutil"
 	"signet/vaultkeys/vaulttest"
 )

@@ -9,8 +9,8 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/clients"
-	"signet/redisconn"
-	"signet/redisstate"
+	"signet/redis/redisconn"
+	"signet/redis/redisstate"
 	"signet/signer"
 	"signet/testutil"
 	"signet/testutil/redistest"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/testutil"
 	"signet/testutil/expect"
 	"signet/vaultkeys/vaulttest"

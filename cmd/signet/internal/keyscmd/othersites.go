@@ -11,8 +11,8 @@ import (
 
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
-	"signet/redisconn"
-	"signet/redisstate"
+	"signet/redis/redisconn"
+	"signet/redis/redisstate"
 	"signet/server/connect"
 )
 

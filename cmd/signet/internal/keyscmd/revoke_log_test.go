@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/redisconn"
-	"signet/redisstate"
+	"signet/redis/redisconn"
+	"signet/redis/redisstate"
 	"signet/testutil/expect"
 	"signet/testutil/redistest"
 	"signet/vaultkeys/revocationlog"

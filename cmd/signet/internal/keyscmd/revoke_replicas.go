@@ -9,7 +9,7 @@ import (
 
 	"signet/admin/replicas"
 	"signet/cmd/signet/internal/cli"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/server/connect"
 )
 

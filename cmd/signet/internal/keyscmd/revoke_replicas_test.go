@@ -7,7 +7,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/testutil"
 )
 

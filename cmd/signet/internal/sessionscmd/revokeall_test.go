@@ -10,7 +10,7 @@ import (
 
 	"signet/audit"
 	"signet/cmd/signet/internal/clitest"
-	"signet/redisstate"
+	"signet/redis/redisstate"
 	"signet/testutil"
 	"signet/testutil/expect"
 	"signet/vaultkeys/transit"

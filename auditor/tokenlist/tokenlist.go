@@ -1,0 +1,186 @@
+// Package tokenlist searches the issuance records for tokens. It implements `signet audit
+// tokens`. It does not read Vault's audit log, so its results are only as trustworthy as the
+// records.
+package tokenlist
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"signet/audit"
+	"signet/auditor/logmerge"
+	"signet/auditor/logscan"
+	"signet/auditor/records"
+	"signet/clients"
+	"signet/internal/logsafe"
+)
+
+// A Filter selects tokens by their recorded values. A zero field matches every token. A client,
+// subject or audience also matches the sanitized form in which the records hold it. A slash directly
+// after an audience's host name is ignored.
+type Filter struct {
+	Ring, Client, Subject, Audience string
+	KeyVersion                      int
+	// JTI selects one token. Every attempt to sign it is listed, whatever its outcome.
+	JTI string
+}
+
+func (f Filter) sanitized() Filter {
+	f.Client, f.Subject, f.Audience = logsafe.Text(f.Client), logsafe.Text(f.Subject), logsafe.Text(f.Audience)
+	return f
+}
+
+// Masked reports whether the records mask one of f's values, and returns what they keep of it.
+// The filter then also selects the tokens of other values with that masked form.
+func (f Filter) Masked() (string, bool) {
+	for _, value := range []string{f.Client, f.Subject, f.Audience} {
+		if recorded := logsafe.Text(value); recorded != value && logsafe.IsMasked(recorded) {
+			return recorded, true
+		}
+	}
+	return "", false
+}
+
+// Undelivered is the outcome of a token that was signed but not returned to the caller. It is
+// reported only with [Filter.JTI], because the record that says so can come long after the
+// batch's outcome, and a list of all tokens cannot wait for it.
+const Undelivered = audit.Outcome(audit.EventUndelivered)
+
+// A Token is a token's intent record and what became of it.
+type Token struct {
+	Record audit.Record
+	// Outcome is empty if the replica died before it recorded one, in which case the token
+	// may have been issued.
+	Outcome audit.Outcome
+}
+
+func (t *Token) mayBeIssued() bool { return t.Outcome == audit.OutcomeIssued || t.Outcome == "" }
+
+// A Summary describes a finished search.
+type Summary struct {
+	Tokens   int // number of calls to emit
+	Breaks   int // number of places where a hash chain is broken
+	Coverage logmerge.Coverage
+
+	edges map[string]*edges // by replica
+}
+
+// List calls emit for each token that matches f, was recorded in the period and may have been
+// issued. The period excludes its end. Except with [Filter.JTI], each token is emitted as soon
+// as its outcome is known, because there may be millions.
+func List(ctx context.Context, source logscan.Source, f Filter, period logscan.Span, emit func(*Token)) (*Summary, error) {
+	s := &search{filter: f, sanitized: f.sanitized(), period: period, emit: emit, undelivered: map[string]string{}}
+	s.summary.edges = map[string]*edges{}
+	read, err := records.Read(ctx, source, func(records.Problem) { s.summary.Breaks++ }, s.add)
+	if err != nil {
+		return nil, err
+	}
+
+	// If the user passed the wrong file, the result must not suggest that no tokens were
+	// issued. An empty file is accepted, because log rotation leaves one behind. Damaged
+	// records count as breaks.
+	hasContent := read.OtherLines > 0 || read.Torn > 0
+	if hasContent && read.Records == 0 && s.summary.Breaks == 0 {
+		return nil, fmt.Errorf("found no issuance record in %s; check that this is the right file", strings.Join(source.Paths, ", "))
+	}
+
+	s.abandon(records.Forever)
+	s.emitAttempts()
+	s.summary.Coverage = logmerge.NewCoverage(logscan.Span{}, read.Replicas)
+	return &s.summary, nil
+}
+
+type search struct {
+	filter    Filter
+	sanitized Filter
+	period    logscan.Span
+	emit      func(*Token)
+
+	pending records.Batches[[]Token] // matching tokens whose batch has no outcome yet
+	summary Summary
+
+	// These fields are used only with Filter.JTI.
+	attempts    []Token
+	undelivered map[string]string // the reason, by replica
+}
+
+func (s *search) add(r *records.Record) error {
+	s.summary.noteEdges(r)
+
+	switch r.Event { //nolint:exhaustive // other events do not affect the list
+	case audit.EventToken:
+		return s.addIntent(r)
+	case audit.EventBatch:
+		tokens, _ := s.pending.Settle(r.Chain, r.Batch)
+		for i := range tokens {
+			t := &tokens[i]
+			t.Outcome = records.OutcomeOf(r.Outcome, r.Outcomes, t.Record.Seq-r.Batch)
+			s.settle(t)
+		}
+	case audit.EventUndelivered:
+		if s.filter.JTI != "" && string(r.JTI) == s.filter.JTI {
+			s.undelivered[string(r.Replica)] = string(r.Reason)
+		}
+	}
+	return nil
+}
+
+func (s *search) addIntent(r *records.Record) error {
+	if !s.mayMatch(r, &s.filter) && !s.mayMatch(r, &s.sanitized) {
+		return nil
+	}
+	full, err := r.Full()
+	if err != nil {
+		return err
+	}
+	if s.filter.Audience != "" && !clients.HasAudience(full.Audience, s.filter.Audience) && !clients.HasAudience(full.Audience, s.sanitized.Audience) {
+		return nil
+	}
+	s.abandon(r.Time)
+	tokens, _ := s.pending.AddIntent(r.Chain, r.Batch, r.Time)
+	*tokens = append(*tokens, Token{Record: full})
+	return nil
+}
+
+// mayMatch applies every filter except the audience, which needs the fully decoded record.
+func (s *search) mayMatch(r *records.Record, f *Filter) bool {
+	matches := func(got []byte, want string) bool { return want == "" || string(got) == want }
+	inPeriod := !r.Time.Before(s.period.From) && (s.period.To.IsZero() || r.Time.Before(s.period.To))
+	return inPeriod && (f.KeyVersion == 0 || r.KeyVersion == f.KeyVersion) &&
+		matches(r.JTI, f.JTI) && matches(r.Ring, f.Ring) && matches(r.ClientID, f.Client) && matches(r.Subject, f.Subject)
+}
+
+// abandon settles the tokens that have waited too long for an outcome.
+func (s *search) abandon(now time.Time) {
+	for tokens := range s.pending.Expire(now) {
+		for i := range tokens {
+			s.settle(&tokens[i])
+		}
+	}
+}
+
+func (s *search) settle(t *Token) {
+	switch {
+	case s.filter.JTI != "":
+		s.attempts = append(s.attempts, *t)
+	case t.mayBeIssued():
+		s.summary.Tokens++
+		s.emit(t)
+	}
+}
+
+// emitAttempts emits the attempts to sign the token that Filter.JTI selects, oldest first.
+func (s *search) emitAttempts() {
+	slices.SortStableFunc(s.attempts, func(a, b Token) int { return a.Record.Time.Compare(b.Record.Time) })
+	for i := range s.attempts {
+		t := &s.attempts[i]
+		if reason, ok := s.undelivered[t.Record.Replica]; ok && t.mayBeIssued() {
+			t.Outcome, t.Record.Reason = Undelivered, reason
+		}
+		s.summary.Tokens++
+		s.emit(t)
+	}
+}
