@@ -189,11 +189,13 @@ func TestLaterTicketCreatesNoSecretID(t *testing.T) {
 			}
 
 			out, failed := v.run(t, "", rings("web", "api"))
+			again, _ := v.run(t, "", rings("web", "api")) // no upgraded replica has written the log's head
 
 			expect.Equal(t, "failed", failed, false)
 			expect.Equal(t, "creates the key", strings.Contains(out, "wrote transit/keys/api"), true)
 			expect.Equal(t, "SecretIDs", newSecretIDs(out), 0)
 			expect.Equal(t, "commands for new credentials", strings.Count(out, "-wrap-ttl=72h"), 2)
+			expect.Equal(t, "SecretIDs of a second run", newSecretIDs(again), 0)
 		})
 	}
 }

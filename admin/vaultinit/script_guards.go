@@ -96,8 +96,15 @@ func (r *report) guards(c *Config, policyFiles []string) {
 		"if found policy read " + c.Name.Issuer() + "; then\nissuer_policy=$out\n" +
 		"case $issuer_policy in\n" + `*\"` + c.LogMount() + "/*) ;;\n*) has_run=true ;;\nesac\n" +
 		"if found read " + c.logHead() + "; then\nhas_run=true\nfi\nfi\nin_use=$has_run")
+
+	// A later ticket leaves any existing role's SecretIDs alone, because its own first run erases
+	// the sign that a deployment of 0.21.0 has run.
+	isUsed := "found read"
+	if c.Fresh {
+		isUsed = "has_secret_ids"
+	}
 	for _, id := range c.appRoles() {
-		r.script(fmt.Sprintf("new_%[1]s=true\nif has_secret_ids %[2]s; then\nnew_%[1]s=false in_use=true\nfi", id.Name, id.Login.Role(id.Policy)))
+		r.script(fmt.Sprintf("new_%[1]s=true\nif %[2]s %[3]s; then\nnew_%[1]s=false in_use=true\nfi", id.Name, isUsed, id.Login.Role(id.Policy)))
 	}
 	if c.Fresh {
 		r.nameGuard(c)
