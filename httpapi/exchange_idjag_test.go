@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"signet/internal/dpop/dpoptest"
+	"signet/testutil/expect"
 )
 
 // An idJAGServer redeems okta's ID-JAGs with one of the two grants that accept them.
@@ -43,7 +44,7 @@ func forBothGrants(t *testing.T, test func(*testing.T, idJAGServer)) {
 
 func (s idJAGServer) idJAG(client string, more map[string]any) string {
 	s.t.Helper()
-	claims := map[string]any{"aud": issuerURL, "client_id": client}
+	claims := map[string]any{"aud": issuerURL, "client_id": client, "scope": "read"}
 	maps.Copy(claims, more)
 	return s.okta.idToken("alice", 0, claims)
 }
@@ -116,9 +117,21 @@ func TestIDJAGRestrictions(t *testing.T) {
 		s.wantReadScope(redeem("aud", []string{issuerURL}))
 		s.wantErrorText(redeem("aud", []string{issuerURL, "https://other.example.com"}), 400, s.rejected, "exactly one")
 		s.wantErrorText(redeem("scope", ""), 400, s.rejected, "names no scope")
+		s.wantErrorText(redeem("scope", nil), 400, s.rejected, "names no scope")
 		s.wantErrorText(redeem("resource", []string{}), 400, s.rejected, "resource")
 		s.wantErrorText(redeem(detailsParam, json.RawMessage(readFoo)), 400, s.rejected, detailsParam)
 		wantDetails(t, redeem(detailsParam, json.RawMessage(allDetails)), allDetails, allDetails)
+	})
+}
+
+func TestIDJAGNeedsNoScopeForClientWithoutScopes(t *testing.T) {
+	t.Parallel()
+	forBothGrants(t, func(t *testing.T, s idJAGServer) {
+		s.setClients(map[string]string{"agent": "grants: [token_exchange], users: [{issuer: okta}]"})
+
+		w := s.redeem("agent", s.idJAG("agent", map[string]any{"scope": nil}), "", nil)
+
+		expect.Equal(t, "status", w.Code, http.StatusOK)
 	})
 }
 

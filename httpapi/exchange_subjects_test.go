@@ -127,6 +127,30 @@ func TestWhenProviderScopeLimitsToken(t *testing.T) {
 	}
 }
 
+func TestWhenScpLimitsToken(t *testing.T) {
+	t.Parallel()
+	s := newFederationServer(t)
+	s.setClients(map[string]string{"app": "grants: [token_exchange], users: [{issuer: okta}, {issuer: okta, audience: portal}], scopes: [profile, read, write]"})
+	const all = "profile read write"
+	for name, c := range map[string]struct {
+		claims map[string]any
+		want   string
+	}{
+		"Okta's array":           {map[string]any{"aud": issuerURL, "scp": []string{"openid", "read"}}, "read"},
+		"Entra ID's string":      {map[string]any{"aud": issuerURL, "scp": "write other"}, "write"},
+		"only login scopes":      {map[string]any{"aud": issuerURL, "scp": "openid profile"}, all},
+		"the provider's scopes":  {map[string]any{"aud": issuerURL, "scp": "openid profile groups"}, all},
+		"another audience":       {map[string]any{"aud": "portal", "scp": "read"}, all},
+		"scope takes precedence": {map[string]any{"aud": issuerURL, "scp": "read", "scope": "write"}, "write"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := s.exchange("app", s.okta.idToken("alice", 0, c.claims), false)
+
+			expect.Equal[any](t, "scope", jsonBody(t, w)["scope"], c.want)
+		})
+	}
+}
+
 func TestProviderScopeAddsNothingWithoutScopeClaim(t *testing.T) {
 	t.Parallel()
 	s := newFederationServer(t)

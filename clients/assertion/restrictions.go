@@ -92,12 +92,16 @@ func (u *User) LimitAsGrant() error {
 }
 
 // setScope decides which of the token's claims, if any, limits the scope of the new token.
-func (u *User) setScope(rule clients.UserRule, forSignet bool) error {
+func (u *User) setScope(client *clients.Client, rule clients.UserRule, forSignet bool) error {
 	switch {
-	case rule.ScopeClaim != "" && u.Grant != nil:
-		return u.limitScope("scope") // fixed by the draft, whatever the provider's other tokens use
+	case u.Grant != nil && (rule.ScopeClaim != "" || client.HasScopes()):
+		// The draft fixes the claim's name. Without the claim, an agent would escape the provider's policy.
+		return u.limitScope("scope")
 	case rule.ScopeClaim != "":
 		return u.limitScope(rule.ScopeClaim)
+	case forSignet && u.Claims["scope"] == nil && client.ListsAPIScopeOf(u.claimedScope("scp")):
+		// Okta and Entra ID always send scp, often with scopes that are only the provider's.
+		return u.limitScope("scp")
 	case u.Grant != nil, forSignet && !clients.IsLoginScope(u.claimedScope("scope")):
 		// The second kind is a grant too, and must not escape its scope by being sent as a subject
 		// token. Any other token's scopes belong to the provider or to another application.
