@@ -48,7 +48,7 @@ func TestRememberMe(t *testing.T) {
 // with a pairwise subject, so the guide must warn about those.
 func TestKeycloakLockout(t *testing.T) {
 	t.Parallel()
-	guide := doctest.Read(t, "docs/recipes/keycloak.md").Section(t, "Logouts")
+	guide := doctest.Read(t, "docs/users.md").Section(t, "Keycloak's logouts")
 	s, k := newKeycloakServer(t, "refresh_token]", "refresh_token]\n    sessions: all")
 	k.rolesInIDToken = true
 	ada := keycloakPerson("ada", "clerk")

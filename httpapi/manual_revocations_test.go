@@ -171,7 +171,7 @@ func TestDisabledUserLeavesEveryApplication(t *testing.T) {
 func TestLogoutEverywhereReachesAgent(t *testing.T) {
 	t.Parallel()
 	s := newSessionSite(t)
-	s.followAdvice("docs/recipes/agents.md", "Act on behalf of a user")
+	s.followAdvice("docs/token-exchange.md", "Act on behalf of a user")
 	token := s.must(s.exchange("agent", s.issue(false).AccessToken, "")).AccessToken
 	s.must(s.call("app", http.MethodDelete, "/v1/sessions?subject=user:alice", ""))
 	if s.verifies(token, "shop") {

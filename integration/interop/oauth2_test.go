@@ -100,9 +100,9 @@ func TestPortal(t *testing.T) {
 		return signet.PostJSON(t, "/dev/jwt", harness.Client{}, request).Want(t, http.StatusOK).String(t, "jwt")
 	}
 	code := string(testutil.ReadFile(t, "oauth2_test.go"))
-	documentedCode := page.BlockWith(t, "func logIn")
+	documentedCode := doctest.Read(t, "docs/examples/portal.go").Text
 	if _, function, _ := strings.Cut(documentedCode, "\n)\n\n"); function == "" || !strings.Contains(code, function) {
-		t.Errorf("the function in docs/users.md differs from logIn in this file:\n%s", function)
+		t.Errorf("the function in docs/examples/portal.go differs from logIn in this file:\n%s", function)
 	}
 
 	var tokens []string

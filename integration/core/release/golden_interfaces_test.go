@@ -42,8 +42,9 @@ func TestGoldenSettings(t *testing.T) {
 	f.addSettings("clients.yaml clients[].secrets[].", "{clients: [{secrets: [{hash: x, %s}]}]}", parseClients)
 	f.addSettings("clients.yaml clients[].audiences[].", "{clients: [{audiences: [{audience: x, %s}]}]}", parseClients)
 	page := doctest.Read(t, "docs/configuration.md")
+	tables := page.Text + doctest.Read(t, "docs/clients-reference.md").Text
 
-	for _, row := range regexp.MustCompile("(?m)^\\| `([\\w.\\[\\]]+)` \\|[^|\n]+\\| `([^`]+)`[ ,]").FindAllStringSubmatch(page.Text, -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `([\\w.\\[\\]]+)` \\|[^|\n]+\\| `([^`]+)`[ ,]").FindAllStringSubmatch(tables, -1) {
 		for _, name := range []string{"signet.yaml " + row[1], "clients.yaml clients[]." + row[1]} {
 			if len(f[name]) > 0 {
 				f.add(name, "default "+row[2])
