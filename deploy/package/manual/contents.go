@@ -17,13 +17,14 @@ type group struct {
 }
 
 var (
-	// indexLine matches a heading of the index, or a list item.
-	indexLine = regexp.MustCompile(`(?m)^(?:## (.+)|(?:-|\d+\.) .+)$`)
+	// indexLine matches a heading of the index, or an item of a bulleted list. A numbered list is a
+	// reading order, whose pages belong to other groups.
+	indexLine = regexp.MustCompile(`(?m)^(?:## (.+)|- .+)$`)
 	pageLink  = regexp.MustCompile(`\[([^\]]+)\]\(([\w./-]+\.md)\)`)
 )
 
 // readContents returns each page of the manual once: first those that the index lists, in
-// its order, and then any others in tree. It does not read the pages.
+// its order, and then the others in tree, which are for contributors. It does not read the pages.
 func readContents(tree fs.FS) ([]*group, error) {
 	source, err := fs.ReadFile(tree, index)
 	if err != nil {
@@ -47,7 +48,7 @@ func readContents(tree fs.FS) ([]*group, error) {
 			add(path.Join(path.Dir(index), link[2]), plain(link[1]))
 		}
 	}
-	groups = append(groups, &group{Title: "Other pages"})
+	groups = append(groups, &group{Title: "For contributors"})
 	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
 		names, err := fs.Glob(tree, pattern)
 		if err != nil {
