@@ -173,8 +173,8 @@ func (o *operator) rotateSecretIDs(t *testing.T) {
 	harness.Command{Stdin: wrappingToken}.Run(t, "vault", "secret-id", "unwrap", "--config", o.stack.Config(1)).Want(t, 0)
 }
 
-// revokeKey follows "Signing key compromise" in docs/incidents.md, after a rehearsal and a
-// manual rotation.
+// revokeKey follows "Signing key compromise" in docs/incidents-signing-keys.md, after a rehearsal
+// and a manual rotation.
 func (o *operator) revokeKey(t *testing.T) {
 	kid := o.stack.Signet(0).KIDs(t)[0]
 	o.run(t, "keys", "revoke", "--all", "--dry-run")
@@ -186,7 +186,7 @@ func (o *operator) revokeKey(t *testing.T) {
 }
 
 // recoverFromTheft follows steps 2 to 4 of "Stolen Vault credentials or compromised host" in
-// docs/incidents.md.
+// docs/incidents-vault-credentials.md.
 func (o *operator) recoverFromTheft(t *testing.T) {
 	o.run(t, "vault", "secret-id", "revoke", "--logins", "--yes")
 	o.stack.Vault.Rotate(t, macKey)

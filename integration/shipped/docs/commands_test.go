@@ -38,7 +38,15 @@ func TestIncidentCommandsWorkFromAnyDirectory(t *testing.T) {
 	t.Parallel()
 	works := regexp.MustCompile(`^(sudo -E signet |sudo -E -u signet signet .*--config /etc/signet/)|\bsignet token `)
 	relativeConfig := regexp.MustCompile(`--config [^/]`)
-	code := strings.Join(doctest.Read(t, "docs/incidents.md").Blocks("", "sh"), "")
+	var code string
+	for _, path := range []string{
+		"docs/incidents.md",
+		"docs/incidents-signing-keys.md",
+		"docs/incidents-vault-credentials.md",
+		"docs/incidents-clients-and-users.md",
+	} {
+		code += strings.Join(doctest.Read(t, path).Blocks("", "sh"), "")
+	}
 
 	commands := regexp.MustCompile(`(?m)^(.* )?signet .*$`).FindAllString(code, -1)
 

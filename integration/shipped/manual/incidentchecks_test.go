@@ -13,6 +13,21 @@ import (
 
 const clientsAnchor = "check-that-clients-get-tokens"
 
+// readIncidents returns the incident pages as one, because their procedures continue in each other.
+func readIncidents(t *testing.T) doctest.Page {
+	t.Helper()
+	all := doctest.Page{Name: "the incident pages"}
+	for _, path := range []string{
+		"docs/incidents.md",
+		"docs/incidents-signing-keys.md",
+		"docs/incidents-vault-credentials.md",
+		"docs/incidents-clients-and-users.md",
+	} {
+		all.Text += doctest.Read(t, path).Text + "\n"
+	}
+	return all
+}
+
 // checkClientsGetTokens follows a procedure's link to the check that all procedures share.
 func checkClientsGetTokens(t *testing.T, procedure doctest.Page, term terminal, issuer string, client harness.Client) {
 	t.Helper()

@@ -31,7 +31,7 @@ func TestReplaceFirstHost(t *testing.T) {
 			f.add(t, "app2", "app3")
 			f.serve(t, "app3", f.signet.URL)
 		}},
-		{"(incidents.md#replace-the-only-keeper)", func() {
+		{"#replace-the-only-keeper)", func() {
 			f.addKeeper(t, "app2")
 			awaitKeeper(t, f.serve(t, "app2", "http://"+harness.FreeAddr(t)))
 		}},
@@ -132,7 +132,7 @@ func (f *fleet) lose(t *testing.T, host string) {
 // addKeeper follows "Replace the only keeper" up to the restart.
 func (f *fleet) addKeeper(t *testing.T, host string) {
 	t.Helper()
-	runbook := f.section(t, "docs/incidents.md", "Replace the only keeper")
+	runbook := f.section(t, "docs/incidents-vault-credentials.md", "Replace the only keeper")
 	testutil.WriteIn(t, f.on(host).dir, "signet.yaml", f.read(t, host+"/signet.yaml")+runbook.BlockWith(t, "keeper:"))
 	f.on(host).run(t, runbook.BlockWith(t, "signet vault init"))
 }

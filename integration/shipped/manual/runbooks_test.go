@@ -36,7 +36,7 @@ curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -
 	const awaitNewKey = `curl -fsS --retry 30 --retry-max-time 60 -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/oauth2/token" -d grant_type=client_credentials` + "\n"
 	// As on a packaged host, the incidents' commands find the configuration only with sudo.
 	incidents := `sudo() { shift; "$@" --config "$SIGNET_CONFIG"; }` + "\ncd " + t.TempDir() + "\n" +
-		doctest.Read(t, "docs/incidents.md").Commands(t) + "cd " + devstack.Dir + "\n"
+		readIncidents(t).Commands(t) + "cd " + devstack.Dir + "\n"
 	commands := doctest.Read(t, "docs/key-rotation.md").Commands(t) + incidents + awaitNewKey + doctest.Read(t, "docs/recovery.md").Section(t, "Restore Vault").Commands(t)
 	commands = strings.NewReplacer(
 		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",

@@ -53,9 +53,9 @@ func TestStolenCredentialsRunbook(t *testing.T) {
 			for _, step := range inPageOrder(t, section, []pageAction{
 				{"Isolate the compromised host", lockOut},
 				{"Revoke all Vault tokens", in.revokeLogins},
-				{"(#log-out-all-users)", func() { in.logOutAllUsers(t) }},
+				{"#log-out-all-users)", func() { in.logOutAllUsers(t) }},
 				{"signet keys revoke --all", func() { in.asKeyOperator(t).run(t, confirmed(section.BlockWith(t, "signet keys revoke"))) }},
-				{"(#leaked-client-secret)", func() {
+				{"#leaked-client-secret)", func() {
 					in.awaitNewKey(t, before) // so that the attacker has something to lose
 					in.replaceLeakedSecret(t)
 				}},
@@ -115,7 +115,7 @@ type incident struct {
 func newIncident(t *testing.T, raft bool) *incident {
 	t.Helper()
 	in := &incident{
-		page: doctest.Read(t, "docs/incidents.md"), tls: redistest.Certificates(t),
+		page: readIncidents(t), tls: redistest.Certificates(t),
 		method: "approle", editConfig: func(config string) string { return config },
 	}
 	in.attacker = &attacker{in: in, logins: map[string]vaultLogin{}, vaultTokens: map[string][]string{}}
