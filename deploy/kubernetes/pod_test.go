@@ -147,11 +147,10 @@ func apiServerFiles(t *testing.T, pod *core.PodSpec) []string {
 	return []string{dir + "/" + token.Path, dir + "/ca.crt"} // ca.crt is an entry in that ConfigMap
 }
 
-// TestSidecar checks the `signet token` sidecar example in docs/kubernetes.md. The pod must be
-// valid, both containers must run as the same user, and the service account token must have
-// Signet as its audience.
+// TestSidecar checks the `signet token` sidecar example. The pod must be valid, both containers
+// must run as the same user, and the service account token must have Signet as its audience.
 func TestSidecar(t *testing.T) {
-	text := doctest.Read(t, "docs/kubernetes.md").BlockWith(t, "\nkind: Pod\n")
+	text := doctest.Read(t, "docs/examples/kubernetes/sidecar.yaml").Text
 	var pod core.Pod
 	if err := yaml.UnmarshalStrict([]byte(text), &pod); err != nil {
 		t.Fatalf("%v\n%s", err, text)

@@ -73,7 +73,7 @@ func (s *site) runSidecar() {
 	const section = "Give a pod a token with a sidecar"
 	t := s.t
 	s.step("give a Job a token")
-	s.setValues(s.guide.Code(t, section, 2, "grants:", "workload_claims: {kubernetes.io: {namespace: namespace}}\n      grants:"))
+	s.setValues(s.guide.Code(t, section, 1, "grants:", "workload_claims: {kubernetes.io: {namespace: namespace}}\n      grants:"))
 	s.run(s.upgradeCommand(""))
 	s.startWorkload("ingress", `[proxy, "`+s.serviceURL()+`"]`)
 	s.awaitRollout()
@@ -81,7 +81,7 @@ func (s *site) runSidecar() {
 	s.run(s.guide.Code(t, section, 0))
 	s.run("kubectl -n shop create configmap ca --from-file=tls.crt")
 	// The example assumes public DNS and a public certificate for the issuer.
-	pod := s.guide.Code(t, section, 1,
+	pod := doctest.Replace(t, "sidecar.yaml", doctest.Read(t, "docs/examples/kubernetes/sidecar.yaml").Text,
 		"--issuer=", "--ca-cert=/run/ca/tls.crt, --issuer=",
 		"{name: identity, mountPath:", "{name: ca, mountPath: /run/ca}, {name: identity, mountPath:",
 		"  volumes:\n", `  hostAliases: [{ip: "`+s.serviceIP("servers", "ingress")+`", hostnames: [tokens.example.com]}]`+

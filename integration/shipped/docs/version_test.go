@@ -17,6 +17,7 @@ func TestManualNamesCurrentVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	pages = append(pages, "docs/examples/kubernetes/sidecar.yaml")
 	artifact := regexp.MustCompile(`signet(?:-dev)?[:_-](\d+\.\d+\.\d+)`)
 	for _, page := range pages {
 		for _, match := range artifact.FindAllStringSubmatch(doctest.Read(t, page).Text, -1) {

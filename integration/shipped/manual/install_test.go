@@ -138,7 +138,7 @@ func TestDocumentedTicket(t *testing.T) {
 	h.wantCheckPassed(t, ".")
 	h.start(t, printedSecret(t, out))
 
-	guide = h.section(t, vaultReference, "Add a host with a ticket")
+	guide = h.section(t, "docs/namespaces.md", "Add a host with a ticket")
 	printed := h.user.run(t, "mkdir app2; exec 2>&1\n"+guide.BlockWith(t, "--ticket"))
 	request := regexp.MustCompile(`(?m)^ +vault write .*$`).FindString(printed)
 	if request == "" {

@@ -15,7 +15,7 @@ import (
 // A startup probe that never passes keeps its pod from starting, so the manual must name each
 // sidecar whose token the guide's probe rejects.
 func TestSidecarProbePassesOrManualWarns(t *testing.T) {
-	pod := doctest.Read(t, "docs/kubernetes.md").BlockWith(t, "startupProbe:")
+	pod := doctest.Read(t, "docs/examples/kubernetes/sidecar.yaml").Text
 	probe := regexp.MustCompile(`command: \[/signet, token, check, (.*)\]`).FindStringSubmatch(pod)
 	if probe == nil {
 		t.Fatalf("the pod has no probe that runs signet token check:\n%s", pod)

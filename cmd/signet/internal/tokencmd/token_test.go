@@ -380,10 +380,10 @@ func TestRenewalAndRetryDelays(t *testing.T) {
 	}
 }
 
-// The sidecar's command line in docs/kubernetes.md must be valid and must include --out.
+// The sidecar's command line in the example must be valid and must include --out.
 func TestSidecar(t *testing.T) {
 	t.Parallel()
-	page := string(testutil.ReadFile(t, "../../../../docs/kubernetes.md"))
+	page := string(testutil.ReadFile(t, "../../../../docs/examples/kubernetes/sidecar.yaml"))
 	_, rest, _ := strings.Cut(page, "args: [token, ")
 	line, _, _ := strings.Cut(rest, "]\n")
 	cmd := New()
