@@ -209,7 +209,7 @@ func checkNode(ctx context.Context, client redis.Cmdable, c CheckConfig, remedyF
 const SettingsGuide = "docs/redis.md#server-settings"
 
 // savingGuide stands in for CONFIG REWRITE, which can keep a server from starting again.
-const savingGuide = "docs/redis-reference.md#save-a-change"
+const savingGuide = "docs/redis.md#save-a-change"
 
 // checkEviction warns if the server can lose data under memory pressure.
 func checkEviction(info map[string]string) (f findings) {

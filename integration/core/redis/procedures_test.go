@@ -76,7 +76,7 @@ func TestRequirePasswordProcedure(t *testing.T) {
 	replica := r.addReplica(t)
 	servers := []*redisServer{&r.redisServer, replica}
 
-	doctest.Read(t, "docs/redis-reference.md").Section(t, "Require a password on a running server").Follow(t,
+	doctest.Read(t, "docs/redis.md").Section(t, "Require a password on a running server").Follow(t,
 		func(doctest.Page) {
 			r.editConfig(t, "insecure: true}", fmt.Sprintf("password: {file: %q}, insecure: true}", testutil.TempFile(t, "password", password)))
 			r.restartSignet(t)
@@ -92,7 +92,6 @@ func TestRequirePasswordProcedure(t *testing.T) {
 			}
 			r.refresh(t)
 		},
-		func(doctest.Page) {}, // paste fails after NOT SAVED
 	)
 
 	r.restartAll(t, replica)
@@ -104,7 +103,7 @@ func TestRequirePasswordProcedure(t *testing.T) {
 
 const newPassword = "new-test-password"
 
-// The servers are those of "Set up Sentinel or Redis Cluster", so this also restarts that setup.
+// The servers are those of deploy/redis, so this also restarts that setup.
 func TestRotatePasswordUnderSentinel(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t, currentFiles)
@@ -166,7 +165,7 @@ func (r *usedRedis) rotate(t *testing.T, servers []*redisServer, user, save stri
 		for _, server := range servers {
 			for _, command := range commands {
 				if command == "ACL SAVE" && save == "" {
-					server.paste(t, doctest.Read(t, "docs/redis-reference.md").Section(t, "Save a change").Commands(t))
+					server.paste(t, doctest.Read(t, "docs/redis.md").Section(t, "Save a change").Commands(t))
 					continue
 				}
 				server.enter(t, []string{command}, "ACL SAVE", save, "signet", user, "'", "", "NEW", hash(newPassword), "OLD", hash(password))
@@ -212,7 +211,7 @@ func TestMigrationProcedure(t *testing.T) {
 	r.use(t, stackOptions(t, install.signetConfig(from.Addr)))
 	files := install.certificates
 	cli := fmt.Sprintf("redis-cli --tls --cacert %q --cert %q --key %q --user admin --pass %s --no-auth-warning", files.CA, files.Cert, files.Key, password)
-	local := strings.NewReplacer("redis-cli", cli,
+	local := strings.NewReplacer("redis-cli", cli, "save.sh", "save.sh"+strings.TrimPrefix(cli, "redis-cli"),
 		"-h old.example.com", "-p "+from.Port, "old.example.com 6379", "127.0.0.1 "+from.Port,
 		"-h new.example.com", "-p "+to.Port, "new.example.com 6379", "127.0.0.1 "+to.Port)
 	repeat := func(commands string, done func(out string) bool) {
@@ -291,9 +290,8 @@ func (r *usedRedis) editConfig(t *testing.T, oldnew ...string) {
 // report no failure. If a command has its own -p, that one wins.
 func (s *redisServer) paste(t *testing.T, block string) string {
 	t.Helper()
-	local := strings.NewReplacer("redis-cli", "redis-cli -p "+s.Port, "sudo ", "")
 	shell := harness.Command{Program: "sh", Env: []string{"PASSWORD=" + password}}
-	out := shell.Run(t, "-ec", local.Replace(block)).Want(t, 0).Stdout
+	out := shell.Run(t, "-ec", redistest.OnHost(s.Port, block)).Want(t, 0).Stdout
 	if regexp.MustCompile(`(?m)^(NOT SAVED|ERR|NOAUTH|NOPERM)`).MatchString(out) {
 		t.Fatalf("%s\n%s", block, out)
 	}

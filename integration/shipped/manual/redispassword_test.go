@@ -1,6 +1,8 @@
 package manual
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -17,7 +19,7 @@ import (
 	"signet/testutil/redistest"
 )
 
-// The new passwords are the runbook's placeholders, so that its commands run unchanged.
+// newPassword is the runbook's placeholder, so that its commands run unchanged.
 const (
 	oldPassword         = "OLD_PASSWORD"
 	newPassword         = "NEW_PASSWORD"
@@ -59,7 +61,7 @@ func TestRequirepassRunbook(t *testing.T) {
 		refresh()
 	}
 	onSentinels := func(step doctest.Page) {
-		runOnEach(t, sentinels, step)
+		runOnEach(t, sentinels, oldPassword, step.BlockWith(t, "NEW_"))
 		refresh()
 	}
 	requirepassSteps(t).Follow(t,
@@ -68,14 +70,30 @@ func TestRequirepassRunbook(t *testing.T) {
 		onSentinels,
 		func(doctest.Page) { testutil.WriteFile(t, password, newPassword) },
 		onServers,
-		func(doctest.Page) {}, // only after NOT SAVED
-		onSentinels,
+	)
+
+	// The Sentinels' own password changes as a named user's does, with one more command.
+	rotation := doctest.Read(t, "docs/recovery.md").Section(t, "Rotate the Redis password")
+	hash := func(s string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(s))) }
+	known := oldPassword
+	forSentinels := func(step doctest.Page) {
+		first, _, _ := strings.Cut(step.Text, "\n")
+		commands := strings.Join(doctest.Page{Name: step.Name, Text: first}.Inline(t, "^(ACL|CLIENT) "), "\n")
+		local := strings.NewReplacer("signet", "default", "ACL SAVE", "SENTINEL FLUSHCONFIG", "NEW", hash(newSentinelPassword), "OLD", hash(oldPassword))
+		runOnEach(t, sentinels, known, local.Replace(commands))
+		known = newSentinelPassword
+	}
+	rotation.Follow(t,
+		forSentinels,
 		func(doctest.Page) {
 			testutil.WriteFile(t, sentinelPassword, newSentinelPassword)
 			stack.Restart(t, host)
+			runOnEach(t, sentinels, known, strings.Replace(rotation.Inline(t, "sentinel-pass")[0], newPassword, newSentinelPassword, 1))
 		},
-		onSentinels,
+		forSentinels,
+		forSentinels,
 	)
+	refresh()
 	wantOnlyNewPassword(t, servers, sentinels)
 
 	for _, p := range slices.Concat(sentinels, servers) {
@@ -125,13 +143,14 @@ func TestRequirepassRunbookSavesOrSaysSo(t *testing.T) {
 			paste := func(step doctest.Page) {
 				expect.Equal(t, step.Name+" prints NOT SAVED", pasteOnHost(t, server, step.Commands(t)), test.notSaved)
 			}
-			saveByHand := func(doctest.Page) {
+			pasteOrSaveByHand := func(step doctest.Page) {
+				paste(step)
 				if test.notSaved {
 					replaceInConfig(t, server, oldPassword, newPassword)
 				}
 			}
 			elsewhere := func(doctest.Page) {} // there is neither a Sentinel nor Signet
-			requirepassSteps(t).Follow(t, paste, paste, elsewhere, elsewhere, paste, saveByHand, elsewhere, elsewhere, elsewhere)
+			requirepassSteps(t).Follow(t, paste, paste, elsewhere, elsewhere, pasteOrSaveByHand)
 			server.Stop(t)
 			server.Restart(t)
 
@@ -150,8 +169,8 @@ func requirepassSteps(t *testing.T) doctest.Page {
 // printed NOT SAVED.
 func pasteOnHost(t *testing.T, server *redistest.Process, commands string) (notSaved bool) {
 	t.Helper()
-	local := strings.NewReplacer("redis-cli", "redis-cli -p "+server.Port, "sudo ", "")
-	out := RunShell(t, server.Dir, local.Replace(commands), "REDISCLI_AUTH="+oldPassword, "PASSWORD="+newPassword)
+	local := redistest.OnHost(server.Port, redistest.ContinueIfNotSaved(commands))
+	out := RunShell(t, server.Dir, local, "REDISCLI_AUTH="+oldPassword, "PASSWORD="+newPassword)
 	if !regexp.MustCompile(`^((OK|\d+|replica|NOT SAVED)\n)+$`).MatchString(out) {
 		t.Fatalf("%s\n%s", commands, out)
 	}
@@ -188,12 +207,11 @@ func startWithRequirepass(t *testing.T) (servers, sentinels []*redistest.Process
 	return []*redistest.Process{primary, replica}, sentinels
 }
 
-// runOnEach enters a step's commands at each process.
-func runOnEach(t *testing.T, processes []*redistest.Process, step doctest.Page) {
+// runOnEach enters commands at each process.
+func runOnEach(t *testing.T, processes []*redistest.Process, password, commands string) {
 	t.Helper()
-	commands := step.BlockWith(t, "NEW_")
 	for _, p := range processes {
-		if out := redisCLI(t, p, oldPassword, commands); !regexp.MustCompile(`^(OK\n|\d+\n)+$`).MatchString(out) {
+		if out := redisCLI(t, p, password, commands); !regexp.MustCompile(`^(OK\n|\d+\n)+$`).MatchString(out) {
 			t.Fatalf("%s\n%s", commands, out)
 		}
 	}

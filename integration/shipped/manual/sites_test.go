@@ -114,15 +114,15 @@ func testPromotion(t *testing.T, source string) {
 	page := doctest.Read(t, multiSitePage)
 	paste := func(host *redistest.Process, commands string) string {
 		t.Helper()
-		local := strings.NewReplacer("redis-cli", "redis-cli -p "+host.Port, "sudo ", "",
-			"redis.berlin.example.com 6379", "127.0.0.1 "+berlin.Port, "-h redis.berlin.example.com", "-p "+berlin.Port,
-			"redis.paris.example.com 6379", "127.0.0.1 "+paris.Port, "-h redis.paris.example.com", "-p "+paris.Port,
-			"-h old.example.com", "-p "+paris.Port, "-h new.example.com", "-p "+berlin.Port).Replace(commands)
+		local := strings.NewReplacer("-h redis.paris.example.com", "-p "+paris.Port,
+			"-h old.example.com", "-p "+paris.Port, "old.example.com 6379", "127.0.0.1 "+paris.Port,
+			"-h new.example.com", "-p "+berlin.Port, "new.example.com 6379", "127.0.0.1 "+berlin.Port,
+		).Replace(redistest.OnHost(host.Port, commands))
 		requireLocal(t, local)
 		return RunShell(t, host.Dir, local)
 	}
 	saves := func(host *redistest.Process, step doctest.Page) bool {
-		return !strings.Contains(paste(host, step.Commands(t)), "NOT SAVED")
+		return !strings.Contains(paste(host, redistest.ContinueIfNotSaved(step.Commands(t))), "NOT SAVED")
 	}
 	await := func(server *redistest.Process, command, want string) {
 		t.Helper()
@@ -148,18 +148,18 @@ func testPromotion(t *testing.T, source string) {
 	await(paris, "INFO replication", "role:master")
 
 	page.Section(t, "Fail back").Follow(t,
-		func(step doctest.Page) {
-			paste(berlin, step.BlockWith(t, "REPLICAOF"))
-			await(berlin, "INFO replication", "master_link_status:up")
-		},
 		func(doctest.Page) {
-			pause := doctest.Read(t, "docs/recovery.md").BlockWith(t, "client pause")
+			migration := doctest.Read(t, "docs/recovery.md").Section(t, "Migrate Redis to another server")
+			paste(berlin, migration.BlockWith(t, "replicaof old.example.com"))
+			await(berlin, "INFO replication", "master_link_status:up")
+
+			pause := migration.BlockWith(t, "client pause")
 			harness.Eventually(t, time.Minute, "the offsets are equal", func() bool {
 				offsets := regexp.MustCompile(`_repl_offset:(\d+)`).FindAllStringSubmatch(paste(paris, pause), -1)
 				return len(offsets) == 2 && offsets[0][1] == offsets[1][1]
 			})
+			paste(berlin, migration.BlockWith(t, "replicaof no one"))
 		},
-		func(step doctest.Page) { paste(berlin, step.BlockWith(t, "REPLICAOF")) },
 		func(step doctest.Page) {
 			expect.Equal(t, "Berlin saves its role", saves(berlin, step), true)
 			expect.Equal(t, "Paris saves its role", saves(paris, step), source != "include")
