@@ -17,6 +17,7 @@ import (
 	"signet/integration/shipped/manual"
 	"signet/testutil"
 	"signet/testutil/doctest"
+	"signet/testutil/pemtest"
 )
 
 // The functions in this file start the manual's gateway examples. Their edits are pairs of
@@ -33,15 +34,40 @@ const (
 
 	haproxyDefaults = "defaults\n    mode http\n    timeout connect 5s\n    timeout client 50s\n    timeout server 50s\n"
 	apacheModules   = "/usr/lib/apache2/modules/"
+
+	// The examples expect Signet's certificate to have this name, and a CA in this file.
+	exampleName   = "tokens.example.com"
+	exampleCAFile = "/etc/signet-ca.pem"
 )
 
 // A gatewayStarter starts a gateway example with the given edits.
 type gatewayStarter func(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child
 
-// editExample returns the file at path with the replicas' addresses and the edits.
+// withTLS returns addresses whose signets serve TLS, as the examples require. If they do not
+// already, it puts a proxy with a certificate for name in front of each.
+func (a gatewayAddresses) withTLS(t *testing.T, name string) gatewayAddresses {
+	t.Helper()
+	if a.caFile != "" {
+		return a
+	}
+
+	ca := pemtest.NewCA(t)
+	a.caFile = testutil.TempFile(t, "ca.pem", ca.PEM())
+	for i, signet := range a.signets {
+		a.signets[i] = harness.NewTLSProxy(t, signet, ca, name).Addr
+	}
+	return a
+}
+
+// editExample returns the file at path with the replicas' addresses and CA, and the edits.
 func editExample(t *testing.T, path string, addresses gatewayAddresses, edits ...[]string) string {
 	t.Helper()
-	replicas := []string{"signet-0.example.com:8080", addresses.signets[0], "signet-1.example.com:8080", addresses.signets[1]}
+	addresses = addresses.withTLS(t, exampleName)
+	replicas := []string{
+		"signet-0.example.com:8080", addresses.signets[0],
+		"signet-1.example.com:8080", addresses.signets[1],
+		exampleCAFile, addresses.caFile,
+	}
 	return doctest.Replace(t, path, doctest.Read(t, path).Text, append(replicas, slices.Concat(edits...)...)...)
 }
 
@@ -55,6 +81,13 @@ func haproxyParameters(text string) (edits []string) {
 
 func startNginx(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 	t.Helper()
+	return runNginx(t, editExample(t, nginxExample, addresses,
+		[]string{"listen 8080", "listen " + addresses.listen, "api.example.com:8080", addresses.api}, edits))
+}
+
+// runNginx starts nginx with the given lines in its http block.
+func runNginx(t *testing.T, lines string) *harness.Child {
+	t.Helper()
 	nginx := harness.NeedProgram(t, "nginx-light", "nginx")
 	dir := t.TempDir()
 	// Run a single foreground process so that the test can stop it.
@@ -63,8 +96,7 @@ func startNginx(t *testing.T, addresses gatewayAddresses, edits ...string) *harn
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "scgi", "uwsgi"} {
 		config += kind + "_temp_path " + filepath.Join(dir, kind) + ";\n"
 	}
-	config += editExample(t, nginxExample, addresses,
-		[]string{"listen 8080", "listen " + addresses.listen, "api.example.com:8080", addresses.api}, edits) + "}\n"
+	config += lines + "}\n"
 	return harness.StartChild(t, "nginx", nginx, "-e", "stderr", "-p", dir, "-c", testutil.WriteIn(t, dir, "nginx.conf", config))
 }
 
@@ -96,7 +128,6 @@ func startHAProxy(t *testing.T, addresses gatewayAddresses, edits ...string) *ha
 // startHAProxyWithLua is like startHAProxy, but also applies luaEdits to haproxy.lua.
 func startHAProxyWithLua(t *testing.T, addresses gatewayAddresses, luaEdits []string, edits ...string) *harness.Child {
 	t.Helper()
-	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
 	dir := t.TempDir()
 	// Concurrent tests share the abstract socket namespace, so the name must be unique.
 	socket := "abns@" + addresses.listen
@@ -105,7 +136,13 @@ func startHAProxyWithLua(t *testing.T, addresses gatewayAddresses, luaEdits []st
 	config := haproxyDefaults + editExample(t, haproxyExample, addresses,
 		[]string{"/etc/haproxy", dir, "abns@signet", socket, "bind :8080", "bind " + addresses.listen}, edits) +
 		"backend api\n    server api " + addresses.api + "\n"
-	return harness.StartChild(t, "haproxy", haproxy, "-f", testutil.WriteIn(t, dir, "haproxy.cfg", config))
+	return runHAProxy(t, config)
+}
+
+func runHAProxy(t *testing.T, config string) *harness.Child {
+	t.Helper()
+	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
+	return harness.StartChild(t, "haproxy", haproxy, "-f", testutil.TempFile(t, "haproxy.cfg", config))
 }
 
 // writeHAProxyKeys runs haproxy-keys.py, which writes the keys of p's issuer to dir.
@@ -127,11 +164,10 @@ func (p page) startLocalHAProxy(t *testing.T, addresses gatewayAddresses, edits 
 
 func (p page) startHAProxyWithKeys(t *testing.T, addresses gatewayAddresses, dir string, edits ...string) *harness.Child {
 	t.Helper()
-	haproxy := harness.NeedProgram(t, "haproxy", "haproxy")
 	config := haproxyDefaults +
 		p.gatewayFile(t, "haproxy-keys.cfg", append([]string{"/etc/haproxy/signet", dir, "bind :8080", "bind " + addresses.listen}, edits...)...) +
 		"backend billing\n    server billing " + addresses.api + "\n"
-	return harness.StartChild(t, "haproxy", haproxy, "-f", testutil.WriteIn(t, dir, "haproxy.cfg", config))
+	return runHAProxy(t, config)
 }
 
 // startLocalApache starts Apache with local JWT validation.
@@ -149,8 +185,15 @@ func startApacheOpenIDC(t *testing.T, addresses gatewayAddresses, edits ...strin
 	t.Helper()
 	_, err := os.Stat(apacheModules + "mod_auth_openidc.so")
 	harness.Need(t, err == nil, "Debian's libapache2-mod-auth-openidc")
-	page := readPage(t, "recipes/gateways.md", newHTTPSBalancer(t, addresses.signets))
-	return page.runApache(t, addresses, []string{"authz_user", "auth_openidc"}, "OIDCOAuthSSLValidateServer Off\n", "apache-introspection.conf",
+	if addresses.caFile == "" {
+		balancer := newBalancer(t, addresses.signets)
+		addresses.signets = [2]string{balancer, balancer}
+	}
+	addresses = addresses.withTLS(t, "localhost")
+
+	page := readPage(t, "recipes/gateways.md", localhostURL(addresses.signets[0]))
+	settings := "OIDCCABundlePath " + addresses.caFile + "\n"
+	return page.runApache(t, addresses, []string{"authz_user", "auth_openidc"}, settings, "apache-introspection.conf",
 		append([]string{"api-gateway", addresses.client.ID, "SECRET", addresses.client.Secret}, edits...))
 }
 
@@ -171,9 +214,15 @@ func (p page) runApache(t *testing.T, addresses gatewayAddresses, modules []stri
 	return harness.StartChild(t, "apache2", "/usr/sbin/apache2", "-X", "-f", testutil.WriteIn(t, dir, "apache2.conf", config.String()))
 }
 
-func newHTTPSBalancer(t *testing.T, signets [2]string) (baseURL string) {
+// localhostURL returns the HTTPS URL of a local address, for a client that expects the URL's host
+// in the certificate.
+func localhostURL(address string) string {
+	return "https://" + strings.Replace(address, "127.0.0.1", "localhost", 1)
+}
+
+func newBalancer(t *testing.T, signets [2]string) (address string) {
 	t.Helper()
-	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			t.Error(err)
@@ -193,5 +242,5 @@ func newHTTPSBalancer(t *testing.T, signets [2]string) (baseURL string) {
 		w.WriteHeader(http.StatusBadGateway)
 	}))
 	t.Cleanup(server.Close)
-	return server.URL
+	return server.Listener.Addr().String()
 }

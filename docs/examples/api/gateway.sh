@@ -1,10 +1,11 @@
 #!/bin/sh
 # Starts the gateway example for Caddy with local addresses. Run it in the repository's root,
 # alongside `make run`. The gateway requires the scope orders:read, which the login service of
-# docs/login.md requests because of LOGIN_SCOPE.
+# docs/login.md requests because of LOGIN_SCOPE. The script removes the example's TLS lines,
+# because `make run` serves plain HTTP on a loopback address.
 set -eu
 . .devstack/env
 printf '{\n\tadmin off\n\tdefault_bind 127.0.0.1\n}\n' > .devstack/Caddyfile
-sed -e 's|^api.example.com|http://127.0.0.1:8091|' -e "s|signet-[01].example.com:8080|$SIGNET_URL|g" \
+sed -e '/tls_/d' -e 's|^api.example.com|http://127.0.0.1:8091|' -e "s|signet-[01].example.com:8080|$SIGNET_URL|g" \
   -e 's|orders.example.com:8080|127.0.0.1:8092|' -e 's|/orders|/me|' docs/examples/gateways/Caddyfile >> .devstack/Caddyfile
 exec caddy run --config .devstack/Caddyfile
