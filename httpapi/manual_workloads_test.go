@@ -96,7 +96,7 @@ func gitHubClaims(changes map[string]any) map[string]any {
 // for the deployment API, and must tell its own API the branch and the event.
 func TestDocumentedOrganizationClient(t *testing.T) {
 	t.Parallel()
-	page := doctest.Read(t, "docs/getting-tokens.md")
+	page := doctest.Read(t, "docs/workloads.md")
 	s := newFederationServer(t)
 	github := s.loadExamples(t, page.BlockWith(t, "- id: orders"), page.Code(t, "GitHub Actions", 0), page.BlockWith(t, "- id: ci"))["github"]
 	origin := map[string]any{"repository_id": "456789", "ref": "refs/heads/main", "event_name": "pull_request_target"}

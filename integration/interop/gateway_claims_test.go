@@ -36,7 +36,7 @@ var claimGateways = map[string]gatewayStarter{
 		t.Helper()
 		return startCaddy(t, addresses, append([]string{
 			"&cors=true", "&cors=true&base=" + publicURL + claimsQuery,
-			"copy_headers Signet-Subject Signet-Client Signet-Scope\n", readPage(t, "recipes/gateways.md", "").Code(t, claimsSection, 1),
+			"copy_headers ", "copy_headers Signet-Claim-Email Signet-Claim-Groups Signet-Claim-Tenant-Id ",
 		}, edits...)...)
 	},
 	"HAProxy": func(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
@@ -50,7 +50,7 @@ func nginxClaimEdits(t *testing.T) []string {
 	t.Helper()
 	return append(nginxDPoPEdits(t, ordersURL),
 		publicURL+";", publicURL+claimsQuery+";",
-		nginxLocation, nginxLocation+readPage(t, "recipes/gateways.md", "").Code(t, claimsSection, 0))
+		nginxLocation, nginxLocation+readPage(t, "recipes/gateways.md", "").gatewayFile(t, "nginx-claims.conf"))
 }
 
 // A claimsToken is an access token, with the headers that the API must receive for it.

@@ -19,23 +19,12 @@ import (
 	"signet/testutil/pemtest"
 )
 
-// bindingSection is the heading of the section in docs/recipes/gateways.md that gives each
-// gateway's TLS settings.
-const bindingSection = "Certificate-bound tokens"
-
-// Positions of the code blocks in bindingSection.
-const (
-	nginxTLSBlock = iota
-	haproxyTLSBlock
-	apacheTLSBlock
-)
-
 // A tlsGateway holds what a gateway needs to terminate mutual TLS in front of an API.
 type tlsGateway struct {
 	gatewayAddresses
 
 	page page
-	dir  string // holds the PEM files that bindingSection names
+	dir  string // holds the PEM files that the examples name
 }
 
 // certificateParameter replaces the examples' scope parameter, because the clients of an
@@ -43,8 +32,8 @@ type tlsGateway struct {
 const certificateParameter = "&certificate=header"
 
 // TestGatewaysCheckCertificateBinding configures each gateway as described in
-// bindingSection. A certificate-bound token must reach the API only if the client presents
-// the matching certificate, on every route, and weak cipher suites must be rejected.
+// docs/recipes/gateways.md. A certificate-bound token must reach the API only if the client
+// presents the matching certificate, on every route, and weak cipher suites must be rejected.
 func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	t.Parallel()
 	s := harness.NewMTLSStack(t)
@@ -127,7 +116,7 @@ func TestPythonExampleChecksCertificateBinding(t *testing.T) {
 	python := manual.NeedPyJWT(t)
 	s := harness.NewMTLSStack(t)
 	bound, other := s.CA.Issue(t, harness.SPIFFEID("billing")), s.CA.Issue(t, harness.SPIFFEID("billing"))
-	program := readPage(t, "verifying.md", s.Signet(0).URL).Code(t, "Python", 0, billingAudience, "https://api.example.com") + `
+	program := readPage(t, "verifying.md", s.Signet(0).URL).verifierFile(t, "verifier.py", billingAudience, "https://api.example.com") + `
 import sys
 for certificate in bytes.fromhex(sys.argv[2]), bytes.fromhex(sys.argv[3]), None:
     try:
@@ -222,7 +211,7 @@ func (g *tlsGateway) startNginxWithCache(t *testing.T) *harness.Child {
 func (g *tlsGateway) nginxEdits(t *testing.T) []string {
 	t.Helper()
 	return []string{
-		"listen " + g.listen + ";\n", g.page.Code(t, bindingSection, nginxTLSBlock, "443", g.listen, "/etc/nginx", g.dir),
+		"listen " + g.listen + ";\n", g.page.gatewayFile(t, "nginx-certificates.conf", "443", g.listen, "/etc/nginx", g.dir),
 		"&scope=$required_scope", certificateParameter,
 	}
 }
@@ -230,7 +219,7 @@ func (g *tlsGateway) nginxEdits(t *testing.T) []string {
 // haproxyBindEdit replaces the bind line of either HAProxy example.
 func (g *tlsGateway) haproxyBindEdit(t *testing.T) []string {
 	t.Helper()
-	return []string{"bind " + g.listen + "\n", g.page.Code(t, bindingSection, haproxyTLSBlock, ":443", g.listen, "/etc/haproxy", g.dir)}
+	return []string{"bind " + g.listen + "\n", g.page.gatewayFile(t, "haproxy-certificates.cfg", ":443", g.listen, "/etc/haproxy", g.dir)}
 }
 
 func (g *tlsGateway) startHAProxy(t *testing.T) *harness.Child {
@@ -250,6 +239,6 @@ func (g *tlsGateway) startLocalHAProxy(t *testing.T) *harness.Child {
 func (g *tlsGateway) startApache(t *testing.T) *harness.Child {
 	t.Helper()
 	const location = `<Location "/">`
-	settings := g.page.Code(t, bindingSection, apacheTLSBlock, "/etc/apache2", g.dir)
+	settings := g.page.gatewayFile(t, "apache-certificates.conf", "/etc/apache2", g.dir)
 	return g.page.startLocalApache(t, g.gatewayAddresses, location, settings+location, billingAudience, ordersAudience)
 }

@@ -76,9 +76,9 @@ func callerCommands(t *testing.T, p page, secret, apiURL string) map[string][]st
 	t.Helper()
 	node := harness.NeedProgram(t, "nodejs", "node")
 	python := harness.NeedProgram(t, "python3-authlib python3-requests", "python3", "-c", "import authlib, requests")
-	goProgram := buildProgram(t, strings.ReplaceAll(goCaller, billingAudience, apiURL), packageClause+p.Code(t, "Go", 0))
-	nodeFile := testutil.WriteIn(t, t.TempDir(), "main.mjs", p.Code(t, "Node.js", 0)+strings.ReplaceAll(nodeCaller, billingAudience, apiURL))
-	pythonCode := p.Code(t, "Python", 0) + strings.ReplaceAll(pythonCaller, billingAudience, apiURL)
+	goProgram := buildProgram(t, strings.ReplaceAll(goCaller, billingAudience, apiURL), p.exampleFile(t, "request/client.go"))
+	nodeFile := testutil.WriteIn(t, t.TempDir(), "main.mjs", p.exampleFile(t, "request/client.mjs")+strings.ReplaceAll(nodeCaller, billingAudience, apiURL))
+	pythonCode := p.exampleFile(t, "request/client.py") + strings.ReplaceAll(pythonCaller, billingAudience, apiURL)
 	withSecret := "SIGNET_CLIENT_SECRET=" + secret
 	return map[string][]string{
 		"go":     {"env", withSecret, goProgram},
@@ -90,7 +90,7 @@ func callerCommands(t *testing.T, p page, secret, apiURL string) map[string][]st
 // temporarilyUnavailable matches the programs' output for a 503, which can occur under load.
 var temporarilyUnavailable = regexp.MustCompile(`503|temporarily_unavailable`)
 
-// These drivers turn the snippets in docs/getting-tokens.md into programs. Each program
+// These drivers turn the files in docs/examples/request into programs. Each program
 // reads paths from stdin, calls the API at each path, and prints "yes" on success or else
 // the error.
 const (

@@ -115,7 +115,8 @@ func startExample(t *testing.T, name string, argv ...string) example {
 type page struct {
 	doctest.Page
 
-	issuer string
+	issuer        string
+	verifierEdits []string // pairs of old and new text, which a file need not have
 }
 
 // readPage reads a page in docs/. An empty issuer leaves the examples unchanged.
@@ -125,16 +126,26 @@ func readPage(t *testing.T, name, issuer string) page {
 	return page{Page: doctest.Read(t, "docs/"+name).WithIssuer(issuer), issuer: issuer}
 }
 
-// gatewayFile returns the contents of a file in docs/examples/gateways, after applying
+// exampleFile returns the contents of a file in docs/examples, after applying
 // [doctest.Replace].
-func (p page) gatewayFile(t *testing.T, name string, replace ...string) string {
+func (p page) exampleFile(t *testing.T, name string, replace ...string) string {
 	t.Helper()
-	file := readPage(t, "examples/gateways/"+name, p.issuer)
+	file := readPage(t, "examples/"+name, p.issuer)
 	return doctest.Replace(t, file.Name, file.Text, replace...)
 }
 
-// packageClause turns a Go snippet from the manual into a source file.
-const packageClause = "package main\n\n"
+// gatewayFile is like exampleFile, for a file in docs/examples/gateways.
+func (p page) gatewayFile(t *testing.T, name string, replace ...string) string {
+	t.Helper()
+	return p.exampleFile(t, "gateways/"+name, replace...)
+}
+
+// verifierFile is like exampleFile, for a file in docs/examples/verify. It also applies
+// p.verifierEdits.
+func (p page) verifierFile(t *testing.T, name string, replace ...string) string {
+	t.Helper()
+	return strings.NewReplacer(p.verifierEdits...).Replace(p.exampleFile(t, "verify/"+name, replace...))
+}
 
 // buildProgram compiles the given source files and returns the binary's path. The files
 // need this module's dependencies, so a build overlay (see "go help build") places them in
@@ -145,7 +156,7 @@ func buildProgram(t *testing.T, files ...string) (binary string) {
 	paths := map[string]string{}
 	for i, source := range files {
 		name := fmt.Sprintf("file%d.go", i)
-		paths[filepath.Join("page", name)] = testutil.WriteIn(t, dir, name, source)
+		paths[filepath.Join("page", name)] = testutil.WriteIn(t, dir, name, strings.TrimPrefix(source, "//go:build ignore\n"))
 	}
 	overlay, err := json.Marshal(map[string]any{"Replace": paths})
 	if err != nil {

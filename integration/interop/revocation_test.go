@@ -56,13 +56,12 @@ func TestGoVerifiersFollowKeyRevocation(t *testing.T) {
 	realtest.NeedLinux(t, "SSL_CERT_FILE")
 	realtest.Use(t, "the go command")
 	for _, c := range []struct {
-		name, heading string
-		block         int
-		regular       bool // refreshes without seeing a new kid
+		name, file string
+		regular    bool // refreshes without seeing a new kid
 	}{
-		{name: "keyfunc", heading: "Go", regular: true},
-		{name: "go-oidc", heading: otherGoSection},
-		{name: "jwx", heading: otherGoSection, block: 1, regular: true},
+		{name: "keyfunc", file: "keyfunc.go", regular: true},
+		{name: "go-oidc", file: "oidc.go"},
+		{name: "jwx", file: "jwx.go", regular: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -71,7 +70,7 @@ func TestGoVerifiersFollowKeyRevocation(t *testing.T) {
 			if c.regular {
 				scale = append(scale, "15 * time.Second", "time.Second")
 			}
-			binary := buildVerifier(t, readPage(t, "verifying.md", issuer.URL).Code(t, c.heading, c.block, scale...))
+			binary := buildVerifier(t, readPage(t, "verifying.md", issuer.URL).verifierFile(t, c.file, scale...))
 			argv := []string{"env", "SSL_CERT_FILE=" + certificate, binary}
 
 			if c.name == "keyfunc" {

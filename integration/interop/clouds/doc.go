@@ -1,4 +1,4 @@
-// Package clouds tests the instructions in docs/recipes/clouds.md and
+// Package clouds tests the instructions in docs/recipes/github.md and
 // docs/getting-tokens.md. In these tests, a real Signet issues tokens, and the AWS, Google
 // Cloud and Azure SDKs and the ghinstallation library exchange them for vendor credentials.
 // The vendors' endpoints are in-process fakes.

@@ -79,7 +79,7 @@ func TestThirdPartyJWTs(t *testing.T) {
 		if out := s.runCommands(t, "release", gitHubCommands); !strings.Contains(out, gitHubToken) {
 			t.Errorf("GitHub App commands printed %s, want the token %s", out, gitHubToken)
 		}
-		accessTokenCommands := docsCode(t, "getting-tokens", "Workload identity", "")
+		accessTokenCommands := docsCode(t, "workloads", "Authenticate a workload", "")
 		if out := s.runCommands(t, "invoices", accessTokenCommands); !strings.Contains(out, `"access_token"`) {
 			t.Errorf("access token command printed %s, want an access token", out)
 		}

@@ -31,12 +31,15 @@ func TestIndex(t *testing.T) {
 }
 
 // TestExamplesAreIndexed checks that the index of the examples leads to every example, directly or
-// through the guide that lists the gateways' files.
+// through a guide that lists its own files.
 func TestExamplesAreIndexed(t *testing.T) {
 	t.Parallel()
 	const index = "docs/examples/README.md"
 	targets := []string{index + "#"}
-	for _, page := range []string{index, "docs/recipes/gateways.md", "docs/recipes/moving.md"} {
+	for _, page := range []string{
+		index, "docs/getting-tokens.md", "docs/verifying.md", "docs/workloads.md",
+		"docs/recipes/gateways.md", "docs/recipes/moving.md", "docs/recipes/mtls.md", "docs/recipes/dpop.md",
+	} {
 		links, err := linksIn(page)
 		if err != nil {
 			t.Fatal(err)

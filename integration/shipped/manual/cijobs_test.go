@@ -19,14 +19,14 @@ import (
 	"signet/testutil/expect"
 )
 
-// TestGitHubActions runs the workflow step from docs/getting-tokens.md. A fake server
+// TestGitHubActions runs the workflow step from docs/workloads.md. A fake server
 // stands in for the runner's OIDC endpoint. The job also matches the page's client for a
 // whole organization.
 func TestGitHubActions(t *testing.T) {
 	t.Parallel()
-	_, examples, _ := strings.Cut(doctest.Read(t, "docs/getting-tokens.md").BlockWith(t, "workload_claims:"), "clients:\n")
+	_, examples, _ := strings.Cut(doctest.Read(t, "docs/workloads.md").BlockWith(t, "workload_claims:"), "clients:\n")
 	organization, _, _ := strings.Cut(examples, "  - id: shop-pods")
-	job := newCIJob(t, "GitHub Actions", "https://token.actions.githubusercontent.com", organization)
+	job := newCIJob(t, "GitHub Actions", "github-workflow.yaml", "https://token.actions.githubusercontent.com", organization)
 	runner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer request-token" {
 			w.WriteHeader(http.StatusUnauthorized)
@@ -44,7 +44,7 @@ func TestGitHubActions(t *testing.T) {
 		"ACTIONS_ID_TOKEN_REQUEST_URL="+runner.URL+"/idtoken?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request-token")
 }
 
-// TestGitLabCI runs the job script from docs/getting-tokens.md, giving it an ID token like
+// TestGitLabCI runs the job script from docs/workloads.md, giving it an ID token like
 // GitLab's. The job also matches a client for its whole group.
 func TestGitLabCI(t *testing.T) {
 	t.Parallel()
@@ -53,19 +53,19 @@ func TestGitLabCI(t *testing.T) {
     grants: [client_credentials]
     audiences: [https://deploy.example.com]
 `
-	job := newCIJob(t, "GitLab CI/CD", "https://gitlab.com", group)
+	job := newCIJob(t, "GitLab CI/CD", "gitlab-ci.yml", "https://gitlab.com", group)
 	job.run(t, "deploy.script.0", "ID_TOKEN="+job.idToken(t, map[string]any{
 		"aud": job.value(t, "deploy.id_tokens.ID_TOKEN.aud"), "sub": "project_path:acme/shop:ref_type:branch:ref:main",
 		"namespace_id": "7", "project_id": "42", "ref_protected": "true",
 	}))
 }
 
-// TestAWSRole runs the token request from docs/getting-tokens.md. A shell function stands in
+// TestAWSRole runs the token request from docs/workloads.md. A shell function stands in
 // for the AWS CLI, and prints a token only if it is given Signet's issuer URL as the audience.
 func TestAWSRole(t *testing.T) {
 	t.Parallel()
 	const fakeCLI = `aws() { case " $* " in *" --audience $AUDIENCE "*) echo "$STS_TOKEN" ;; esac; }` + "\n"
-	job := newCIJob(t, "AWS IAM roles", "https://a1b2c3d4-5678-90ab-cdef-111122223333.tokens.sts.global.api.aws", "")
+	job := newCIJob(t, "AWS IAM roles", "aws.sh", "https://a1b2c3d4-5678-90ab-cdef-111122223333.tokens.sts.global.api.aws", "")
 	token := job.idToken(t, map[string]any{
 		"aud": job.signet.URL, "sub": "arn:aws:iam::123456789012:role/reports",
 		"https://sts.amazonaws.com/": map[string]any{"aws_account": "123456789012", "source_region": "us-east-1"},
@@ -82,7 +82,7 @@ func TestAWSRole(t *testing.T) {
 	expect.Equal[any](t, "sub", harness.Claims(t, response.AccessToken)["sub"], "reports")
 }
 
-// A ciJob is a CI job from docs/getting-tokens.md, together with a Signet replica that
+// A ciJob is a CI job from docs/workloads.md, together with a Signet replica that
 // trusts the job's CI platform.
 type ciJob struct {
 	signet     *harness.Signet
@@ -92,17 +92,17 @@ type ciJob struct {
 }
 
 // newCIJob starts a stack with the clients.yaml example that appears under the given
-// heading in docs/getting-tokens.md, and with otherClient. It adds a test key to the entry
-// for the CI platform's issuer.
-func newCIJob(t *testing.T, heading, platform, otherClient string) ciJob {
+// heading in docs/workloads.md, and with otherClient. It adds a test key to the entry
+// for the CI platform's issuer. The job is the named example in docs/examples/request.
+func newCIJob(t *testing.T, heading, example, platform, otherClient string) ciJob {
 	t.Helper()
 	harness.NeedProgram(t, "curl", "curl")
 	harness.NeedProgram(t, "jq", "jq")
 	key, jwks := harness.NewClusterKey(t)
-	file := doctest.Read(t, "docs/getting-tokens.md").Code(t, heading, 0, platform+`"`, platform+`", jwks: `+jwks)
+	file := doctest.Read(t, "docs/workloads.md").Code(t, heading, 0, platform+`"`, platform+`", jwks: `+jwks)
 	issuers, entries, _ := strings.Cut(file, "\nclients:\n")
 	signet := harness.New(t, &harness.Options{Clients: entries + otherClient + issuers + "\n"}).Signet(0)
-	definition := doctest.Read(t, "docs/getting-tokens.md").WithIssuer(signet.URL).Code(t, heading, 1)
+	definition := doctest.Read(t, "docs/examples/request/"+example).WithIssuer(signet.URL).Text
 	return ciJob{signet: signet, definition: definition, platform: platform, key: key}
 }
 

@@ -23,7 +23,7 @@ func TestCertificateExamplesRejectNeighbors(t *testing.T) {
 	cert, key := pemtest.Pair(t, "localhost")
 	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ",
 		address, "https://"+address, testutil.TempFile(t, "tls.pem", cert), testutil.TempFile(t, "tls-key.pem", key))
-	mtls, spire := doctest.Read(t, "docs/recipes/mtls.md"), doctest.Read(t, "docs/recipes/client-certificates.md")
+	mtls := doctest.Read(t, "docs/recipes/mtls.md")
 	_, entry, _ := strings.Cut(mtls.BlockWith(t, "- id: orders", "- id: orders", "- id: entry"), "clients:\n")
 	var term terminal
 	harness.New(t, &harness.Options{
@@ -31,11 +31,10 @@ func TestCertificateExamplesRejectNeighbors(t *testing.T) {
 		EditConfig: func(config string) string { return strings.Replace(config, "listen: {", listen, 1) },
 		BeforeServe: func(stack *harness.Stack) {
 			term = newTerminal(t, filepath.Dir(stack.CredentialsDir))
-			for name, text := range map[string]string{"server-ca.pem": cert, "pki-ca.pem": ca.PEM(), "spire-ca.pem": ca.PEM()} {
+			for name, text := range map[string]string{"server-ca.pem": cert, "pki-ca.pem": ca.PEM()} {
 				testutil.WriteIn(t, term.dir, name, text)
 			}
 			term.run(t, mtls.BlockWith(t, "signet client ", "--id orders", "--id command"))
-			term.run(t, spire.BlockWith(t, "ca_cert: spire-ca.pem", "--id orders", "--id spire", "/etc/signet/", ""))
 		},
 	})
 
@@ -49,7 +48,7 @@ func TestCertificateExamplesRejectNeighbors(t *testing.T) {
 	} {
 		testutil.WriteIn(t, term.dir, "orders.pem", c.certificate.PEM())
 		testutil.WriteIn(t, term.dir, "orders-key.pem", c.certificate.KeyPEM(t))
-		for _, id := range []string{"entry", "command", "spire"} {
+		for _, id := range []string{"entry", "command"} {
 			status := term.run(t, mtls.BlockWith(t, "curl ", "mtls.tokens.example.com", address, "client_id=orders", "client_id="+id,
 				"curl ", "curl --no-fail --cacert server-ca.pem -o /dev/null -w '%{http_code}' "))
 			expect.Equal(t, "the status for "+name+" as the client "+id, status, c.want)

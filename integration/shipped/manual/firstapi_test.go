@@ -61,7 +61,7 @@ func TestFirstIntegration(t *testing.T) {
 	start("api", api, steps[1])
 
 	signetURL := RunShell(t, dir, `. .devstack/env; printf %s "$SIGNET_URL"`)
-	testutil.WriteIn(t, dir, "verifier.py", doctest.Read(t, "docs/verifying.md").Code(t, "Python", 0,
+	testutil.WriteIn(t, dir, "verifier.py", doctest.Replace(t, "verifier.py", doctest.Read(t, "docs/examples/verify/verifier.py").Text,
 		doctest.ExampleIssuer, signetURL, "https://billing.example.com", "https://api.example.com"))
 	verify := python + ` -c 'import sys, verifier; print(verifier.verify(sys.argv[1])["sub"])' "$token"`
 	got := RunShell(t, dir, local.Replace(steps[2])+"\n"+verify, "no_proxy=127.0.0.1")

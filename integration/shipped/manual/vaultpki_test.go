@@ -25,7 +25,7 @@ import (
 	"signet/testutil/realtest"
 )
 
-// A pkiWalkthrough follows the manual's steps for Vault's PKI engine.
+// A pkiWalkthrough follows docs/recipes/mtls.md with certificates from vault-pki.sh.
 type pkiWalkthrough struct {
 	*harness.Stack
 
@@ -41,7 +41,7 @@ func newPKIWalkthrough(t *testing.T) *pkiWalkthrough {
 	t.Helper()
 	address := harness.FreeAddr(t)
 	cert, key := pemtest.Pair(t, "localhost")
-	w := &pkiWalkthrough{page: doctest.Read(t, "docs/recipes/client-certificates.md"), tokenURL: "https://" + address + "/oauth2/token", roots: x509.NewCertPool()}
+	w := &pkiWalkthrough{page: doctest.Read(t, "docs/recipes/mtls.md"), tokenURL: "https://" + address + "/oauth2/token", roots: x509.NewCertPool()}
 	var err error
 	if w.server, err = tls.X509KeyPair([]byte(cert), []byte(key)); err != nil {
 		t.Fatal(err)
@@ -54,11 +54,18 @@ func newPKIWalkthrough(t *testing.T) *pkiWalkthrough {
 		BeforeServe: func(stack *harness.Stack) {
 			w.term = newTerminal(t, filepath.Dir(stack.CredentialsDir)).withVault(stack.Vault, stack.Vault.RootToken)
 			testutil.WriteIn(t, w.term.dir, "server-ca.pem", cert)
-			w.term.run(t, w.page.Code(t, "Create the CA and a role", 0))
+			w.runScript(t, "create")
+			w.term.run(t, w.page.BlockWith(t, "signet client new ", "--id orders", "--id orders --certificate-bound"))
 		},
 	})
 	w.issue(t)
 	return w
+}
+
+func (w *pkiWalkthrough) runScript(t *testing.T, arguments string) {
+	t.Helper()
+	testutil.WriteIn(t, w.term.dir, "vault-pki.sh", doctest.Read(t, "docs/examples/mtls/vault-pki.sh").Text)
+	w.term.run(t, "sh vault-pki.sh "+arguments)
 }
 
 func (w *pkiWalkthrough) loadCertificate() (*tls.Certificate, error) {
@@ -70,7 +77,7 @@ func (w *pkiWalkthrough) loadCertificate() (*tls.Certificate, error) {
 // issue issues or renews the workload's certificate, and returns it.
 func (w *pkiWalkthrough) issue(t *testing.T) *x509.Certificate {
 	t.Helper()
-	w.term.run(t, w.page.Code(t, "Issue a certificate", 0))
+	w.runScript(t, "issue")
 	pair, err := w.loadCertificate()
 	if err != nil {
 		t.Fatal(err)
@@ -94,11 +101,11 @@ func (w *pkiWalkthrough) newClient(t *testing.T) *harness.MTLSClient {
 }
 
 // changeCAs runs a step of the CA replacement and waits until the replica has loaded the bundle.
-func (w *pkiWalkthrough) changeCAs(t *testing.T, step int) {
+func (w *pkiWalkthrough) changeCAs(t *testing.T, arguments string) {
 	t.Helper()
 	loads := func() int { return strings.Count(w.Signet(0).Log(), "clients loaded") }
 	before := loads()
-	w.term.run(t, w.page.Code(t, "Replace the CA", step))
+	w.runScript(t, arguments)
 	harness.Eventually(t, 30*time.Second, "the replica loads the bundle", func() bool { return loads() > before })
 }
 
@@ -141,8 +148,8 @@ func TestVaultPKIWalkthrough(t *testing.T) {
 	first := w.issue(t)
 	old := w.newClient(t)
 	old.Token(t) // opens a connection with the first certificate
-	sidecar := w.term.start(t, w.page.Code(t, "Obtain a bound token", 0, doctest.ExampleIssuer, w.Signet(0).URL+" --ca-cert server-ca.pem"))
-	call := w.page.Code(t, "Call an API", 0, billingAudience, "--cacert server-ca.pem "+w.startAPI(t))
+	sidecar := w.term.start(t, "signet token --issuer "+w.Signet(0).URL+" --ca-cert server-ca.pem --client orders --cert orders.pem --out token")
+	call := `curl --cacert server-ca.pem --cert orders.pem -H "Authorization: Bearer $(cat token)" ` + w.startAPI(t)
 
 	callWith := func(certificate *x509.Certificate) {
 		t.Helper()
@@ -162,10 +169,10 @@ func TestVaultPKIWalkthrough(t *testing.T) {
 
 	callWith(first)
 	callWith(w.issue(t))
-	w.changeCAs(t, 0)
-	w.term.run(t, w.page.Code(t, "Replace the CA", 1))
+	w.changeCAs(t, "add-ca workloads-2")
+	w.runScript(t, "use-ca workloads-2")
 	last := w.issue(t)
-	w.changeCAs(t, 2)
+	w.changeCAs(t, "remove-old-ca")
 	callWith(last)
 
 	w.newClient(t).Token(t)
@@ -212,8 +219,8 @@ func TestLongVaultPKIUnderLoad(t *testing.T) {
 		})
 	}
 
-	w.changeCAs(t, 0)
-	w.term.run(t, w.page.Code(t, "Replace the CA", 1))
+	w.changeCAs(t, "add-ca workloads-2")
+	w.runScript(t, "use-ca workloads-2")
 	renewed, renewedAt := w.issue(t), time.Now()
 
 	harness.Eventually(t, 70*time.Second, "every client's tokens are bound to the renewed certificate", func() bool {
@@ -226,7 +233,7 @@ func TestLongVaultPKIUnderLoad(t *testing.T) {
 	})
 
 	delay := time.Since(renewedAt)
-	w.changeCAs(t, 2)
+	w.changeCAs(t, "remove-old-ca")
 	before := requests.Load()
 	harness.Eventually(t, 30*time.Second, "requests succeed without the old CA", func() bool { return requests.Load() > before+20 })
 	t.Logf("%d tokens; bound to the renewed certificate after %v", requests.Load(), delay.Round(time.Second))

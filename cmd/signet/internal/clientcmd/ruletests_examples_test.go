@@ -48,7 +48,7 @@ func ruleExamples(t *testing.T) map[string]ruleExample {
 func workloadExamples(t *testing.T) map[string]ruleExample {
 	t.Helper()
 	const (
-		guide     = "docs/getting-tokens.md"
+		guide     = "docs/workloads.md"
 		reference = "docs/clients-reference.md"
 		orders    = shippedTests + "kubernetes-service-account.yaml"
 	)
@@ -74,7 +74,7 @@ func workloadExamples(t *testing.T) map[string]ruleExample {
 			assuming(issuers),
 		"shared clients": blockExample(t, guide, "- id: ci", shippedTests+"github-organization.yaml", shippedTests+"kubernetes-namespace.yaml").
 			assuming(issuers),
-		"clouds":       blockExample(t, "docs/recipes/clouds.md", "- id: orders", orders).assuming(issuers),
+		"clouds":       blockExample(t, "docs/recipes/github.md", "- id: orders", orders).assuming(issuers),
 		"sidecar":      blockExample(t, "docs/kubernetes.md", "assertions:", orders).fromChartValues(),
 		"large values": ruleExample{file: large.Name, printed: large.Text, tests: []string{orders}}.fromChartValues(),
 		"reference of wildcards": blockExample(t, reference, "preview-*:web", shippedTests+"kubernetes-previews.yaml").
