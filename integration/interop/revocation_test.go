@@ -176,7 +176,7 @@ func TestApacheFollowsKeyRevocation(t *testing.T) {
 // compromiseRunbook returns the procedure for a leaked key, which must mention each text.
 func compromiseRunbook(t *testing.T, texts ...string) doctest.Page {
 	t.Helper()
-	runbook := doctest.Read(t, "docs/incidents.md").Section(t, "Signing key compromise")
+	runbook := doctest.Read(t, "docs/incidents-signing-keys.md").Section(t, "Signing key compromise")
 	for _, text := range texts {
 		if !strings.Contains(runbook.Text, text) {
 			t.Errorf("%s does not mention %s", runbook.Name, text)

@@ -4,7 +4,7 @@
 #
 #   sh erase.sh user:bob erased:1042 records/*
 #
-# Follow docs/security.md#personal-data-and-retention. Write the reports first, because an edited
+# Follow docs/personal-data.md. Write the reports first, because an edited
 # record is a broken_chain finding. Stop the replica whose files you edit, because records written
 # meanwhile would be lost.
 #

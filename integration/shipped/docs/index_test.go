@@ -9,20 +9,27 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestIndex checks that docs/README.md links to every page of the manual.
+// TestIndex checks that CONTRIBUTING.md links to the contributors' pages, and docs/README.md to
+// every other page of the manual.
 func TestIndex(t *testing.T) {
 	t.Parallel()
-	const index = "docs/README.md"
-	targets, err := linksIn(index)
-	if err != nil {
-		t.Fatal(err)
-	}
+	const usersIndex = "docs/README.md"
+	forContributors := []string{"docs/code.md", "docs/releasing.md", "docs/writing-output.md"}
 	for _, pattern := range []string{"docs/*.md", "docs/*/*.md"} {
 		pages, err := fs.Glob(tree, pattern)
 		if err != nil || len(pages) == 0 {
 			t.Fatalf("%s: got %d pages, %v", pattern, len(pages), err)
 		}
+
 		for _, page := range pages {
+			index := usersIndex
+			if slices.Contains(forContributors, page) {
+				index = "CONTRIBUTING.md"
+			}
+			targets, err := linksIn(index)
+			if err != nil {
+				t.Fatal(err)
+			}
 			if page != index && !slices.Contains(targets, page+"#") {
 				t.Errorf("%s does not link to %s", index, page)
 			}

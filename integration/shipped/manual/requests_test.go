@@ -92,8 +92,8 @@ func (s *requestStack) clientEntries(t *testing.T) string {
 	// Another default audience shows that the documented request selects its own.
 	_, shop, _ := strings.Cut(doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "- id: shop", "sha256:...", hash("shop"),
 		"billing:read", "profile", "audiences: [", "audiences: [https://shop.example.com, "), "clients:\n")
-	recipes := doctest.Read(t, "docs/recipes/agents.md")
-	agents := recipes.BlockWith(t, "- id: agent", "sha256:...", hash("agent")) + recipes.BlockWith(t, "- id: assistant", "sha256:...", hash("assistant"))
+	page := doctest.Read(t, "docs/token-exchange.md")
+	agents := page.BlockWith(t, "- id: agent", "sha256:...", hash("agent")) + page.BlockWith(t, "- id: assistant", "sha256:...", hash("assistant"))
 	return portal + shop + agents + fmt.Sprintf(`
   - {id: agent-login, secrets: [%q], grants: [issue], subjects: ["user:*"], audiences: [https://agent.example.com], claims: [authorization_details]}
   - {id: gateway, secrets: [%q], introspect: true, audiences: [%q, https://api.example.com, https://agent.example.com, https://vault.example.com]}
@@ -213,16 +213,16 @@ func (s *requestStack) testMCPServer(t *testing.T) {
 // described in docs/token-exchange.md.
 func (s *requestStack) testAgent(t *testing.T) {
 	const (
-		page    = "docs/recipes/agents.md"
+		page    = "docs/token-exchange.md"
 		details = `[{"type": "vault:path_access", "path": "secret/data/shared/foo", "capabilities": ["read"]}]`
 	)
-	token := s.curl(t, doctest.Read(t, page).BlockWith(t, "curl ", "login:SECRET", "agent-login:"+s.secrets["agent-login"])).String(t, "access_token")
+	token := s.curl(t, doctest.Read(t, page).BlockWith(t, "login:SECRET", "login:SECRET", "agent-login:"+s.secrets["agent-login"])).String(t, "access_token")
 	s.wantToken(t, token, `{"sub": "user:danielle", "aud": "https://agent.example.com", "authorization_details": `+details+"}")
 
-	exchange := doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "subject_token@user.jwt",
+	exchange := doctest.Read(t, page).BlockWith(t, "subject_token@user.jwt",
 		"shop:SECRET", "assistant:"+s.secrets["assistant"], "user.jwt", testutil.TempFile(t, "user.jwt", token), billingAudience, "https://vault.example.com")
 	resp := s.curl(t, strings.TrimSpace(exchange)+" "+doctest.Read(t, "docs/api.md").BlockWith(t, "'authorization_details="))
-	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, page).BlockWith(t, `"act"`, "[...]", details))
+	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, page).BlockWith(t, `"client_id": "assistant"`, "[...]", details))
 	if resp.JSON["authorization_details"] == nil {
 		t.Error("the response does not include the requested authorization_details")
 	}

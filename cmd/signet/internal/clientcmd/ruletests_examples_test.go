@@ -92,24 +92,23 @@ func userExamples(t *testing.T) map[string]ruleExample {
 	const (
 		guide    = "docs/users.md"
 		exchange = "docs/token-exchange.md"
-		recipe   = "docs/recipes/keycloak.md"
 		okta     = "https://acme.okta.com"
 		reports  = otherTests + "keycloak-service-account.yaml"
 	)
 	portal := blockExample(t, guide, "- id: portal", shippedTests+"okta-application.yaml")
-	keycloak := blockExample(t, recipe, "- id: intranet", otherTests+"keycloak-role.yaml", reports)
+	keycloak := blockExample(t, guide, "- id: intranet", otherTests+"keycloak-role.yaml", reports)
 
 	return map[string]ruleExample{
 		"portal":   portal,
 		"Keycloak": keycloak,
-		"Keycloak's groups": spanExample(t, recipe, "groups: ", otherTests+"keycloak-group.yaml", reports).
-			in(doctest.Replace(t, recipe, keycloak.clients, "realm_access: {roles: clerk}", "%s")),
+		"Keycloak's groups": spanExample(t, guide, "groups: ", otherTests+"keycloak-group.yaml", reports).
+			in(doctest.Replace(t, guide, keycloak.clients, "realm_access: {roles: clerk}", "%s")),
 		"verified email": spanExample(t, guide, `subject: "okta:{email}"`, otherTests+"verified-email.yaml").
 			in(portalFile("okta", okta, "audience: 0oa1portal, %s")),
 		"may_act": spanExample(t, exchange, "claims: {may_act:", otherTests+"may-act.yaml").
 			in(portalFile("okta", okta, "audience: 0oa1portal, %s")).replacing(t, "CLIENT_ID", "0oa1portal"),
 		"partner": blockExample(t, exchange, "- id: partner-shop", otherTests+"partner-grant.yaml"),
-		"ID-JAG": blockExample(t, "docs/recipes/agents.md", "- id: staff-agent", otherTests+"id-jag.yaml").
+		"ID-JAG": blockExample(t, exchange, "- id: staff-agent", otherTests+"id-jag.yaml").
 			in("clients:\n%s").assuming(portal.issuerEntries()),
 	}
 }
