@@ -93,7 +93,7 @@ func newFixture(t *testing.T, rings ...vaultkeys.RingConfig) *fixture {
 
 		RevokeAtOtherSites: func(context.Context, []string) error { return nil },
 		LogKIDs:            func(context.Context, []string) error { return nil },
-		ProfileKIDs:        func(context.Context) ([]string, error) { return nil, nil },
+		KIDsInUse:          func(context.Context) ([]string, error) { return nil, nil },
 	}
 	f.syncRedis()
 	f.advance(time.Hour)

@@ -29,6 +29,6 @@ func (o *Operator) neverKnown(ctx context.Context, kid string, states ringStates
 
 	ctx, cancel := context.WithTimeout(ctx, shortReadTimeout)
 	defer cancel()
-	profileKIDs, err := o.cfg.ProfileKIDs(ctx)
-	return err == nil && !slices.Contains(profileKIDs, kid)
+	inUse, err := o.cfg.KIDsInUse(ctx)
+	return err == nil && !slices.Contains(inUse, kid)
 }

@@ -10,6 +10,7 @@ import (
 	"signet/config"
 	"signet/internal/humanize"
 	"signet/redis/redisstate"
+	"signet/signer"
 )
 
 // Sites combines the reports of sites that each have their own Redis.
@@ -72,6 +73,16 @@ func (r *Replica) KIDs() (kids []string) {
 		}
 	}
 	return kids
+}
+
+// RingKIDs returns the sorted kids that any replica accepts for a ring. It skips malformed kids,
+// which anyone with write access to Redis could have added.
+func (c *Comparison) RingKIDs(ring string) (kids []string) {
+	for _, r := range c.Replicas {
+		kids = append(kids, r.Rings[ring]...)
+	}
+	slices.Sort(kids)
+	return slices.DeleteFunc(slices.Compact(kids), func(kid string) bool { return !signer.IsKID(kid) })
 }
 
 // OtherSigningKeys describes the keys of rings and profiles that the replicas have and cfg lacks,

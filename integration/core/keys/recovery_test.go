@@ -184,6 +184,31 @@ func TestLongRestoreVault(t *testing.T) {
 	}
 }
 
+// A key that reuses a lost key's version number replaces its record in Redis, so that only the
+// running replicas know the lost key.
+func TestLongRevokeAllAfterRestore(t *testing.T) {
+	realtest.Long(t)
+	t.Parallel()
+	d := newRecoveryDrill(t, &harness.Options{Raft: true})
+	snapshot := d.Vault.Snapshot(t)
+	d.run(t, "", "keys", "revoke", "--all", "--yes").Want(t, 0)
+	token := d.replicas[0].IssueWithRing(t, d.Demo, "user:alice", esRing)
+	lost := harness.KID(t, token)
+
+	d.Vault.Restore(t, snapshot, func() bool { return d.Vault.Latest(t, esRing) == 1 })
+	d.Vault.Rotate(t, esRing)
+	harness.Eventually(t, 90*time.Second, "the new version 2 is recorded", func() bool {
+		recorded, err := d.Redis.State().KIDs.Load(t.Context(), esRing)
+		return err == nil && recorded[2] != "" && recorded[2] != lost
+	})
+
+	d.run(t, "", "keys", "revoke", "--ring", esRing, "--all", "--yes").Want(t, 1, " --kid "+lost+"\n")
+	d.run(t, "", "keys", "revoke", "--kid", lost, "--yes").Want(t, 0)
+
+	d.atEachReplica(t, "the lost key's token is inactive", func(s *harness.Signet) bool { return d.introspect(t, s, token) == false })
+	d.run(t, "", "keys", "revoke", "--all", "--yes").Want(t, 0)
+}
+
 // TestLongRecoverWithoutVaultBackup follows "Recover without a Vault backup". An empty Vault
 // takes over the configured address.
 func TestLongRecoverWithoutVaultBackup(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"signet/admin/keyadmin"
+	"signet/admin/replicas"
 	"signet/cmd/signet/internal/cli"
 	"signet/vaultkeys"
 	"signet/vaultkeys/transit"
@@ -28,9 +29,17 @@ func (k *keysSession) logKIDs(ctx context.Context, kids []string) error {
 	return nil
 }
 
-// profileKIDs returns the kids of the JWT profiles' keys. A key operator may not read those keys,
-// but the host's login may.
-func (k *keysSession) profileKIDs(ctx context.Context) (kids []string, err error) {
+// kidsInUse returns the kids that the replicas report, and those of the JWT profiles' keys. A key
+// operator may not read those keys, but the host's login may.
+func (k *keysSession) kidsInUse(ctx context.Context) (kids []string, err error) {
+	reports, err := replicas.Compare(ctx, k.reports(), replicas.Files{})
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range reports.Replicas {
+		kids = append(kids, r.KIDs()...)
+	}
+
 	for _, key := range vaultspec.KeysOf(k.cfg.JWTs) {
 		read, err := vaultkeys.ReadRing(ctx, k.log, transit.Paths{Mount: k.cfg.Vault.TransitMount}, &key.RingConfig, time.Now)
 		if err != nil {

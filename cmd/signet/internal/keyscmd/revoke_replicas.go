@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
+	"signet/admin/keyadmin"
 	"signet/admin/replicas"
 	"signet/cmd/signet/internal/cli"
 	"signet/redis/redisstate"
@@ -21,8 +23,8 @@ var dropLimits = func(refreshInterval time.Duration) replicas.Limits {
 }
 
 // awaitReplicas waits for the replicas to drop kids, and names them if all have. It fails if one
-// has not, or has a key that the configuration lacks.
-func (k *keysSession) awaitReplicas(ctx context.Context, kids []string) (dropped string, err error) {
+// has not, or has a key that the plan misses.
+func (k *keysSession) awaitReplicas(ctx context.Context, plan *keyadmin.RevocationPlan, kids, sites []string) (dropped string, err error) {
 	const done = "the revocation is stored, but "
 	cli.Notef(k.cmd, "waiting for the replicas to drop the keys")
 	reports, err := replicas.AwaitDrop(ctx, k.reports(), kids, dropLimits(k.cfg.Keys.RefreshInterval))
@@ -30,23 +32,24 @@ func (k *keysSession) awaitReplicas(ctx context.Context, kids []string) (dropped
 		return "", fmt.Errorf(done+"the replicas have not confirmed it, so check the keys on their /status pages: %w", err)
 	}
 
+	missedErr := errors.Join(k.checkOtherKeys(reports), k.checkLostKeys(ctx, plan, reports, sites))
 	if names := reports.Using(kids); names != "" {
 		err := fmt.Errorf(done+"these replicas have not dropped the keys: %s; restart any of them that is still running, before you refresh an API's JWKS or a mirror", names)
-		return "", errors.Join(err, k.checkOtherKeys(reports))
+		return "", errors.Join(err, missedErr)
 	}
-	return reports.Names(), k.checkOtherKeys(reports)
+	return reports.Names(), missedErr
 }
 
-// rehearseReplicas fails a dry run if the replicas have a key that the configuration lacks.
-func (k *keysSession) rehearseReplicas(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, k.checkTimeout)
+// rehearseReplicas fails a dry run if the replicas have a key that the plan misses.
+func (k *keysSession) rehearseReplicas(ctx context.Context, plan *keyadmin.RevocationPlan, sites []string) error {
+	readCtx, cancel := context.WithTimeout(ctx, k.checkTimeout)
 	defer cancel()
-	reports, err := replicas.Compare(ctx, k.reports(), replicas.Files{})
+	reports, err := replicas.Compare(readCtx, k.reports(), replicas.Files{})
 	if err != nil {
 		k.warn("cannot check that %s has all of the replicas' keys: %v", k.cfg.Path(), err)
 		return nil
 	}
-	return k.checkOtherKeys(reports)
+	return errors.Join(k.checkOtherKeys(reports), k.checkLostKeys(ctx, plan, reports, sites))
 }
 
 func (k *keysSession) checkOtherKeys(reports *replicas.Comparison) error {
@@ -56,6 +59,26 @@ func (k *keysSession) checkOtherKeys(reports *replicas.Comparison) error {
 	}
 	return fmt.Errorf("the replicas have keys that %s lacks, so the revocation does not cover them: %s; if they may be compromised too, revoke them with the signet.yaml that those replicas run",
 		k.cfg.Path(), keys)
+}
+
+// checkLostKeys returns an error if --all misses a key that only the replicas still have.
+func (k *keysSession) checkLostKeys(ctx context.Context, plan *keyadmin.RevocationPlan, reports *replicas.Comparison, sites []string) error {
+	if k.otherVaultsErr != nil { // the keys of a site with another Vault would all seem lost
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
+	defer cancel()
+	kids, err := k.operator.LostKIDs(ctx, plan, reports.RingKIDs)
+	if err != nil {
+		err = fmt.Errorf("cannot check whether the replicas accept a key that Vault has lost, so compare their JWKS with `signet keys list`: %w", err)
+	}
+	if len(kids) == 0 {
+		return err
+	}
+	// Omit --yes, because the user has not seen a plan for these kids.
+	return errors.Join(err, fmt.Errorf("the replicas still accept kid %s, which Vault lacks, as after a restore, so the revocation does not cover it; to revoke it too, run:%s",
+		strings.Join(kids, ", "), retryCommands("", sites, []keyadmin.RevokeOptions{{KIDs: kids}}, k.reasonFlag())))
 }
 
 // reports returns the reports of all sites.

@@ -55,3 +55,55 @@ func TestRevokeFailsIfConfigurationLacksAKey(t *testing.T) {
 		})
 	}
 }
+
+// After a restore, a new key has taken the lost key's version number and its record in Redis.
+func TestRevokeAllFailsIfReplicasKeepALostKey(t *testing.T) {
+	lost := strings.Repeat("A", 43)
+	remedy := "--kid " + lost + "\n"
+	for name, c := range map[string]struct {
+		flags, reported, settings string
+		wantRemedy                bool
+	}{
+		"all":             {flags: "--all --yes", reported: lost, wantRemedy: true},
+		"dry run":         {flags: "--all --dry-run", reported: lost, wantRemedy: true},
+		"retry":           {flags: "--ring es --all --version 1 --yes", reported: lost, wantRemedy: true},
+		"one version":     {flags: "--ring es --version 1 --yes", reported: lost},
+		"already revoked": {flags: "--all --dry-run", reported: lost, settings: "keys: {revoked_kids: [" + lost + "]}\n"},
+		"not a kid":       {flags: "--all --yes", reported: "$(date)"},
+		"the remedy":      {flags: "--kid " + lost + " --dry-run", reported: lost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newKeysFixture(t)
+			f.addSettings(t, c.settings)
+			f.RecordKID(t)
+			clitest.NewReporter(t, f.Redis)(redisstate.Report{Name: "app1", Rings: map[string][]string{"es": {c.reported}}})
+			args := strings.Fields("revoke " + c.flags)
+
+			if c.wantRemedy {
+				f.runKeys(t, clitest.ExitFailed, args, "signet keys revoke --config "+f.Config+" "+remedy)
+			} else {
+				f.runKeys(t, clitest.ExitOK, args)
+			}
+			f.wantRevoked(t, lost, false)
+		})
+	}
+}
+
+// Without Redis, the first run can see neither the recorded kids nor the replicas' reports.
+func TestRetryOfRevokeAllFindsLostKey(t *testing.T) {
+	f := newKeysFixture(t)
+	lost := strings.Repeat("A", 43)
+	clitest.NewReporter(t, f.Redis)(redisstate.Report{Name: "app1", Rings: map[string][]string{"es": {lost}}})
+	f.Redis.SetError("ERR unavailable")
+	_, stderr := f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--all", "--yes"})
+	f.Redis.SetError("")
+
+	var retried strings.Builder
+	for line := range strings.Lines(stderr) {
+		if args, ok := strings.CutPrefix(line, "  signet "); ok {
+			signet.Exec(t.Context(), strings.Fields(args), &retried, &retried)
+		}
+	}
+
+	clitest.WantContains(t, retried.String(), "--kid "+lost+"\n")
+}
