@@ -26,7 +26,7 @@ func (o *Operator) LostKIDs(ctx context.Context, p *RevocationPlan, reported fun
 			continue
 		}
 
-		state, readErr := o.readRing(ctx, ring.state.Config)
+		state, readErr := o.readRing(ctx, ring.state.Config, unhurried)
 		if readErr != nil {
 			err = errors.Join(err, readErr)
 			continue

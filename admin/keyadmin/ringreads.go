@@ -21,14 +21,16 @@ const (
 	deriveTimeout = 2 * time.Second
 )
 
+// unhurried is the hurried argument of every read but those that plan a forced revocation.
+const unhurried = false
+
 // ringStates holds the rings that were read for a plan, by name. An unreadable ring is nil.
 type ringStates map[string]*ringState
 
 // readRings adds the given rings to states, skipping those that it already has. The reads run
-// concurrently, because a stalled write to one key blocks the reads of that key. If the
-// revocation is forced, the remaining reads get only shortReadTimeout once any ring
-// has been read.
-func (o *Operator) readRings(ctx context.Context, states ringStates, rings []vaultkeys.RingConfig, timeout time.Duration) error {
+// concurrently, because a stalled write to one key blocks the reads of that key. If hurried is
+// set, the remaining reads get only shortReadTimeout once any ring has been read.
+func (o *Operator) readRings(ctx context.Context, states ringStates, rings []vaultkeys.RingConfig, timeout time.Duration, hurried bool) error {
 	rings = slices.DeleteFunc(slices.Clone(rings), func(ring vaultkeys.RingConfig) bool {
 		_, done := states[ring.Name]
 		return done
@@ -41,8 +43,8 @@ func (o *Operator) readRings(ctx context.Context, states ringStates, rings []vau
 	var wg sync.WaitGroup
 	for i := range rings {
 		wg.Go(func() {
-			results[i], errs[i] = o.readRingAfterKIDs(ctx, &rings[i])
-			if o.hurried && errs[i] == nil {
+			results[i], errs[i] = o.readRingAfterKIDs(ctx, &rings[i], hurried)
+			if hurried && errs[i] == nil {
 				o.expireAfter(ctx, cancel, shortReadTimeout)
 			}
 		})
@@ -58,9 +60,9 @@ func (o *Operator) readRings(ctx context.Context, states ringStates, rings []vau
 // readRingAfterKIDs is like readRing, but loads the recorded kids first. In the other order, a
 // version that is created in between would look like one that Vault has lost. It
 // discards those kids unless the ring is known to be the replicas'.
-func (o *Operator) readRingAfterKIDs(ctx context.Context, ring *vaultkeys.RingConfig) (*ringState, error) {
+func (o *Operator) readRingAfterKIDs(ctx context.Context, ring *vaultkeys.RingConfig, hurried bool) (*ringState, error) {
 	recorded, loadErr := o.loadKIDs(ctx, &o.replicas, ring.Name)
-	state, err := o.readRing(ctx, ring)
+	state, err := o.readRing(ctx, ring, hurried)
 	if err != nil || state.otherVault {
 		return state, err
 	}

@@ -2,7 +2,6 @@ package keyscmd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 
@@ -14,23 +13,33 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// printWrite reports a write that is done, or saves it for unfoldWrites.
-func (k *keysSession) printWrite(s keyadmin.Step) {
+// onWrite reports a write as soon as it is done, because the next one may hang. A folded revocation
+// saves it for printOutcome instead.
+func (k *keysSession) onWrite(s keyadmin.Step) {
 	if k.folded {
 		k.foldedWrites = append(k.foldedWrites, s)
 		return
 	}
+	k.printWrite(s)
+}
+
+func (k *keysSession) printWrite(s keyadmin.Step) {
 	cli.PrintLabeled(k.cmd, "done: ", cli.Plain.Cell(s.String()))
 }
 
-// unfoldWrites prints the writes that printWrite has saved.
-func (k *keysSession) unfoldWrites() {
-	if len(k.foldedWrites) > 0 {
-		k.cmd.Println()
+func (k *keysSession) printChange(r changeResult) {
+	printVerdict := func() {
+		if r.next != nil {
+			cli.Warning.Printf(k.cmd, "\nThe versions have not been retired yet%s.\n", retryHint(r.next))
+		}
 	}
-	k.folded = false
-	for _, s := range k.foldedWrites {
-		k.printWrite(s)
+	printRing := func() {
+		if r.listing != nil {
+			k.printRing(r.listing, r.summary)
+		}
+	}
+	for _, printPart := range cli.InReadingOrder(k.cmd, printVerdict, printRing) {
+		printPart()
 	}
 }
 
@@ -61,24 +70,18 @@ func (k *keysSession) printRemoved(ring string, removed []vaultkeys.KeyVersion) 
 }
 
 // printRing prints the versions of a ring but omits the list of revoked kids. In place of that
-// table, a terminal gets result, which is a [keyadmin.Plan.Result], and the next signing version.
-func (k *keysSession) printRing(ctx context.Context, ring, result string) error {
-	listing, err := k.operator.List(ctx, ring)
-	if err != nil {
-		return k.explain(err)
-	}
-
+// table, a terminal gets summary, which is a [keyadmin.Plan.Result], and the next signing version.
+func (k *keysSession) printRing(listing *keyadmin.Listing, summary string) {
 	k.cmd.Println()
 	switch r := &listing.Rings[0]; {
 	case r.Unusable: // the table would say that a new version signs
-		k.printUnusable(ring)
+		k.printUnusable(r.Name)
 	case k.brief:
-		cli.Printf(k.cmd, "%s of %s. %s\n", result, ring, describeSigning(r))
+		cli.Printf(k.cmd, "%s of %s. %s\n", summary, r.Name, describeSigning(r))
 	default:
 		listing.Revoked = nil
 		k.printTable(listing)
 	}
-	return nil
 }
 
 // describeSigning names the newest version that signs or is waiting to.

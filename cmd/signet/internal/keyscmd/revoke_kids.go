@@ -54,10 +54,23 @@ func (k *keysSession) kidsInUse(ctx context.Context) (kids []string, err error) 
 
 // checkKnown returns an error if a requested kid must be mistyped. The outcome says what happens
 // to it anyway.
-func checkKnown(plan *keyadmin.RevocationPlan, outcome string) error {
-	if len(plan.Unknown) == 0 {
+func (r *revocation) checkKnown(outcome string) error {
+	if len(r.plan.Unknown) == 0 {
 		return nil
 	}
 	return fmt.Errorf("this deployment has never known the kid %s, so the key that you meant may still be in use; %s; compare it with `signet keys list`",
-		strings.Join(plan.Unknown, ", "), outcome)
+		strings.Join(r.plan.Unknown, ", "), outcome)
+}
+
+// checkUnlisted returns an error if an override selects a Vault other than the configured
+// one, and that Vault lacks a revoked kid. The kid might belong to the signing key in the
+// configured Vault, where no replacement version was created.
+func (r *revocation) checkUnlisted() error {
+	kids := r.plan.Unlisted
+	if len(kids) == 0 || !r.login.Overridden() {
+		return nil
+	}
+	return fmt.Errorf("the Vault at %s does not have kid %s, which is now on the revocation list. If that key is in the configured Vault, its ring may be unable to issue tokens until you run:%s",
+		r.login.Target(), strings.Join(kids, ", "),
+		r.commands(r.withoutOverride(), " --yes", keyadmin.RevokeOptions{KIDs: kids}))
 }

@@ -13,15 +13,25 @@ import (
 
 // printRevocation prints the kids to revoke and, for each ring, the affected versions and the
 // writes to Vault. A folded plan has no writes, and names each kid once.
-func (k *keysSession) printRevocation(p *keyadmin.RevocationPlan) {
-	cli.PrintNotes(k.cmd, p.Notes...)
-	cli.Printf(k.cmd, "%s", k.login.Scope())
+func (r *revocation) printRevocation() {
+	p := r.plan
+	cli.PrintNotes(r.cmd, p.Notes...)
+	cli.Printf(r.cmd, "%s", r.login.Scope())
 
-	k.printKIDs(p, p.KIDs, "Add to the revocation list (replicas will no longer publish, use or accept these keys, regardless of their state in Vault):")
+	r.printKIDs(p, p.KIDs, "Add to the revocation list (replicas will no longer publish, use or accept these keys, regardless of their state in Vault):")
 	for i := range p.Rings {
-		r := &p.Rings[i]
-		k.printRingRevocation(r)
-		k.printKIDs(p, r.Deferred, "Then add to the revocation list, once Vault no longer has these keys, so that a restore cannot bring them back:")
+		r.printRingRevocation(&p.Rings[i])
+		r.printKIDs(p, p.Rings[i].Deferred, "Then add to the revocation list, once Vault no longer has these keys, so that a restore cannot bring them back:")
+	}
+	if r.target.All && r.target.Ring == "" {
+		r.warnUnreachedKeys()
+	}
+}
+
+// endPlan separates a confirmed plan from the writes that follow it.
+func (r *revocation) endPlan() {
+	if !r.folded {
+		r.cmd.Println()
 	}
 }
 

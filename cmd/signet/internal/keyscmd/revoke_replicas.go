@@ -24,15 +24,15 @@ var dropLimits = func(refreshInterval time.Duration) replicas.Limits {
 
 // awaitReplicas waits for the replicas to drop kids, and names them if all have. It fails if one
 // has not, or has a key that the plan misses.
-func (k *keysSession) awaitReplicas(ctx context.Context, plan *keyadmin.RevocationPlan, kids, sites []string) (dropped string, err error) {
+func (r *revocation) awaitReplicas(ctx context.Context, kids []string) (dropped string, err error) {
 	const done = "the revocation is stored, but "
-	cli.Notef(k.cmd, "waiting for the replicas to drop the keys")
-	reports, err := replicas.AwaitDrop(ctx, k.reports(), kids, dropLimits(k.cfg.Keys.RefreshInterval))
+	cli.Notef(r.cmd, "waiting for the replicas to drop the keys")
+	reports, err := replicas.AwaitDrop(ctx, r.reports(), kids, dropLimits(r.cfg.Keys.RefreshInterval))
 	if err != nil {
 		return "", fmt.Errorf(done+"the replicas have not confirmed it, so check the keys on their /status pages: %w", err)
 	}
 
-	missedErr := errors.Join(k.checkOtherKeys(reports), k.checkLostKeys(ctx, plan, reports, sites))
+	missedErr := errors.Join(r.checkOtherKeys(reports), r.checkLostKeys(ctx, reports))
 	if names := reports.Using(kids); names != "" {
 		err := fmt.Errorf(done+"these replicas have not dropped the keys: %s; restart any of them that is still running, before you refresh an API's JWKS or a mirror", names)
 		return "", errors.Join(err, missedErr)
@@ -41,35 +41,35 @@ func (k *keysSession) awaitReplicas(ctx context.Context, plan *keyadmin.Revocati
 }
 
 // rehearseReplicas fails a dry run if the replicas have a key that the plan misses.
-func (k *keysSession) rehearseReplicas(ctx context.Context, plan *keyadmin.RevocationPlan, sites []string) error {
-	readCtx, cancel := context.WithTimeout(ctx, k.checkTimeout)
+func (r *revocation) rehearseReplicas(ctx context.Context) error {
+	readCtx, cancel := context.WithTimeout(ctx, r.checkTimeout)
 	defer cancel()
-	reports, err := replicas.Compare(readCtx, k.reports(), replicas.Files{})
+	reports, err := replicas.Compare(readCtx, r.reports(), replicas.Files{})
 	if err != nil {
-		k.warn("cannot check that %s has all of the replicas' keys: %v", k.cfg.Path(), err)
+		r.warn("cannot check that %s has all of the replicas' keys: %v", r.cfg.Path(), err)
 		return nil
 	}
-	return errors.Join(k.checkOtherKeys(reports), k.checkLostKeys(ctx, plan, reports, sites))
+	return errors.Join(r.checkOtherKeys(reports), r.checkLostKeys(ctx, reports))
 }
 
-func (k *keysSession) checkOtherKeys(reports *replicas.Comparison) error {
-	keys := reports.OtherSigningKeys(k.cfg)
+func (r *revocation) checkOtherKeys(reports *replicas.Comparison) error {
+	keys := reports.OtherSigningKeys(r.cfg)
 	if keys == "" {
 		return nil
 	}
 	return fmt.Errorf("the replicas have keys that %s lacks, so the revocation does not cover them: %s; if they may be compromised too, revoke them with the signet.yaml that those replicas run",
-		k.cfg.Path(), keys)
+		r.cfg.Path(), keys)
 }
 
 // checkLostKeys returns an error if --all misses a key that only the replicas still have.
-func (k *keysSession) checkLostKeys(ctx context.Context, plan *keyadmin.RevocationPlan, reports *replicas.Comparison, sites []string) error {
-	if k.otherVaultsErr != nil { // the keys of a site with another Vault would all seem lost
+func (r *revocation) checkLostKeys(ctx context.Context, reports *replicas.Comparison) error {
+	if r.otherVaultsErr != nil { // the keys of a site with another Vault would all seem lost
 		return nil
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
 	defer cancel()
-	kids, err := k.operator.LostKIDs(ctx, plan, reports.RingKIDs)
+	kids, err := r.operator.LostKIDs(ctx, r.plan, reports.RingKIDs)
 	if err != nil {
 		err = fmt.Errorf("cannot check whether the replicas accept a key that Vault has lost, so compare their JWKS with `signet keys list`: %w", err)
 	}
@@ -78,7 +78,7 @@ func (k *keysSession) checkLostKeys(ctx context.Context, plan *keyadmin.Revocati
 	}
 	// Omit --yes, because the user has not seen a plan for these kids.
 	return errors.Join(err, fmt.Errorf("the replicas still accept kid %s, which Vault lacks, as after a restore, so the revocation does not cover it; to revoke it too, run:%s",
-		strings.Join(kids, ", "), retryCommands("", sites, []keyadmin.RevokeOptions{{KIDs: kids}}, k.reasonFlag())))
+		strings.Join(kids, ", "), r.commands("", "", keyadmin.RevokeOptions{KIDs: kids})))
 }
 
 // reports returns the reports of all sites.
