@@ -16,9 +16,10 @@ import (
 )
 
 // RunKeeper runs a standalone keeper until ctx is done. cfg.Keeper must be set.
-func RunKeeper(ctx context.Context, cfg *config.Config, version string, logger *slog.Logger) error {
+func RunKeeper(ctx context.Context, cfg *config.Config, version string, advice Advice, logger *slog.Logger) error {
 	logger.InfoContext(ctx, "starting keeper", "build", version, "rings", cfg.RingNames(), "pid", os.Getpid())
 	p := newProcess(cfg, version, logger)
+	p.advice = advice
 	if err := p.connectRedis(); err != nil {
 		return err
 	}
@@ -77,7 +78,7 @@ func (p *process) newRingKeeper(alarm func(vaultkeys.RingEvent)) (*ringKeeper, e
 	cfg := p.cfg
 	interval := cfg.Keys.RefreshInterval
 	vault, err := connect.Vault(cfg.Vault, p.version, vaultapi.Config{
-		Credentials: connect.Credentials(cfg.Keeper.Auth),
+		Credentials: connect.Credentials(cfg.Keeper.Auth, p.advice.SecretID),
 		Logger:      p.logger.With("login", "keeper"),
 		Registerer:  p.loginMetrics("keeper"),
 	})

@@ -30,7 +30,7 @@ func Vault(v config.Vault, version string, c vaultapi.Config) (*vaultapi.Conn, e
 
 // Credentials returns the Vault credentials for the given auth settings. Secrets are reread on
 // each use, so they can be rotated without a restart.
-func Credentials(a config.Auth) vaultapi.Credentials {
+func Credentials(a config.Auth, advice vaultapi.SecretIDAdvice) vaultapi.Credentials {
 	jwt := vaultapi.JWTConfig{Mount: a.Mount, Role: a.Role, File: a.JWTFile}
 	switch a.Method {
 	case config.AuthToken:
@@ -44,7 +44,7 @@ func Credentials(a config.Auth) vaultapi.Credentials {
 	case config.AuthCert:
 		return vaultapi.Cert(vaultapi.CertConfig{Mount: a.Mount, Role: a.Role, Cert: a.Cert, Key: a.Key})
 	default:
-		return vaultapi.AppRole(vaultapi.AppRoleConfig{Mount: a.Mount, RoleID: a.RoleID.Read, SecretID: a.SecretID.Read})
+		return vaultapi.AppRole(vaultapi.AppRoleConfig{Mount: a.Mount, RoleID: a.RoleID.Read, SecretID: a.SecretID.Read, Advice: advice})
 	}
 }
 

@@ -50,8 +50,8 @@ func TestSecretIDExpiry(t *testing.T) {
 				if alarm := strings.Contains(conn.log.String(), "alarm=secret_id_ends"); alarm != c.wantAlarm {
 					t.Errorf("alarm = %t, want %t:\n%s", alarm, c.wantAlarm, conn.log)
 				}
-				if named := strings.Contains(conn.log.String(), "add --keeper"); named != c.wantAlarm {
-					t.Errorf("names the keeper's flag = %t, want %t:\n%s", named, c.wantAlarm, conn.log)
+				if named := strings.Contains(conn.log.String(), secretIDAdvice.Replace); named != c.wantAlarm {
+					t.Errorf("names the command = %t, want %t:\n%s", named, c.wantAlarm, conn.log)
 				}
 
 				vault.revokeAll()

@@ -26,7 +26,7 @@ func ServiceLogins(cmd *cobra.Command, v config.Vault) (open func(config.Auth) (
 	work := background.New()
 	logger := slog.New(slog.DiscardHandler)
 	open = func(auth config.Auth) (*vaultapi.Conn, error) {
-		conn, err := connect.Vault(v, Version(cmd), vaultapi.Config{Credentials: connect.Credentials(auth), Timeout: CheckTimeout, Logger: logger})
+		conn, err := connect.Vault(v, Version(cmd), vaultapi.Config{Credentials: connect.Credentials(auth, SecretIDAdvice), Timeout: CheckTimeout, Logger: logger})
 		if err == nil {
 			work.Spawn(workCtx, "login", conn.Run)
 		}
