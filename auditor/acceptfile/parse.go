@@ -26,9 +26,12 @@ var (
 	scopeAttempt = regexp.MustCompile(`(?i)(\w+) *@ *(?:$|[,;\t]|date(?:$|[,;\t ])|yyyy|\d+(?:[-/.]\d+){2}(?:$|[^\d.])|\d[-/\d]*$)`)
 	// datedCell matches a last cell with "@" and a date in any format, however its kind is spelled.
 	datedCell = regexp.MustCompile(`(?:^|[,;\t] *)[\w-]*@\d+(?:[-/.]\d+){2}$`)
-	// idForm matches a request ID or a synthetic ID. It decides only about notes.
-	idForm = regexp.MustCompile(`^([[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|log_raw|(day|jti|token|salt|anchors|heads|gap|import|restore|backup|key_config):.+)$`)
+	// syntheticID matches the ID of a finding that is not about one request.
+	syntheticID = regexp.MustCompile(`^(log_raw|(day|jti|token|salt|anchors|heads|gap|import|restore|backup|key_config):.+)$`)
 )
+
+// isID reports whether text has the form of a finding's ID. It decides only about notes.
+func isID(text string) bool { return reconcile.IsRequestID(text) || syntheticID.MatchString(text) }
 
 const cellSeparators = ",;\t"
 
@@ -107,11 +110,11 @@ func checkIDs(id, reason string) string {
 		next = next[:end]
 	}
 	switch {
-	case len(words) > 1 && slices.ContainsFunc(words, idForm.MatchString):
+	case len(words) > 1 && slices.ContainsFunc(words, isID):
 		return `the line has several IDs, or other text beside its ID; write one line "ID, REASON" for each ID`
-	case strings.HasPrefix(id, `"`) && idForm.MatchString(strings.Trim(id, `"`)):
+	case strings.HasPrefix(id, `"`) && isID(strings.Trim(id, `"`)):
 		return `ignored, because the line has quotes but is not CSV; write "ID","REASON" with nothing, not even a space, outside the quotes`
-	case id != "" && idForm.MatchString(next) && next != id:
+	case id != "" && isID(next) && next != id:
 		return `only the ID at the start of the line is accepted; write one line "ID, REASON" for each ID`
 	}
 	return ""
@@ -125,7 +128,7 @@ func (l *List) RequireNames() (ignored []LineProblem) {
 			continue
 		}
 		delete(l.Accepted, scope)
-		if idForm.MatchString(scope.ID) {
+		if isID(scope.ID) {
 			ignored = append(ignored, LineProblem{l.lines[scope], `ignored, because an acceptance needs a name and a reason; write "ID, REASON" below a line "# accepted by NAME"`})
 		}
 	}

@@ -173,19 +173,9 @@ func (rs *revocations) selects(command *audit.Record, ring string, retired func(
 	if ring == rs.macKey { // even `keys revoke --all` leaves it alone
 		return false
 	}
-	if command.Ring != "" && command.Ring != ring {
-		return false
-	}
 
-	for _, kid := range command.FlagValues("kid") {
-		if v := rs.byKID[kid]; v.ring == ring && retired(v.number) {
-			return true
-		}
-	}
-	if n, _ := strconv.Atoi(command.Flag("version")); n > 0 { // also limits --all
-		return retired(n)
-	}
-	return command.Flag("all") == "true"
+	byKID := func(kid string) bool { return rs.byKID[kid].ring == ring && retired(rs.byKID[kid].number) }
+	return command.SelectsKey(ring, byKID, retired)
 }
 
 // revoker returns the user and the reason of the commands, or empty strings if they differ.

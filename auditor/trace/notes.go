@@ -2,12 +2,12 @@ package trace
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"signet/auditor/logscan"
+	"signet/auditor/reconcile"
 	"signet/auditor/records"
 	"signet/internal/finding"
 	"signet/internal/humanize"
@@ -17,9 +17,6 @@ import (
 // timeTolerance allows for clock skew and reordered lines when times from the two logs are
 // compared.
 const timeTolerance = 10 * time.Second
-
-// requestID matches the ID of a request to Vault, which is also the ID of most findings.
-var requestID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}:?$`)
 
 func (r *Report) addNotes(search *logSearch) {
 	if r.OtherNamespace != "" {
@@ -235,7 +232,7 @@ func (r *Report) noteCoverage() {
 
 func (r *Report) noteLineage() {
 	switch {
-	case len(r.Records) == 0 && !r.Found && !r.Subject.IsToken && requestID.MatchString(r.Subject.JTI):
+	case len(r.Records) == 0 && !r.Found && !r.Subject.IsToken && reconcile.IsRequestID(strings.TrimSuffix(r.Subject.JTI, ":")):
 		r.warnf("this is not a jti from Signet; if it is a finding's ID, `signet audit reconcile --all` shows its request")
 	case len(r.Records) == 0 && !r.Found:
 		r.warnf("the token appears in neither the records nor Vault's audit log; check the jti, and provide the logs from when it was issued, including the records of all replicas")

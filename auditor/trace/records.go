@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
 
 	"signet/audit"
@@ -211,16 +210,9 @@ func revokesKeyOf(revocation, intent *Record) bool {
 	if revocation.Time.Before(intent.Time) {
 		return false
 	}
-	if kids := revocation.FlagValues("kid"); len(kids) > 0 {
-		return slices.Contains(kids, intent.KID)
-	}
-	if ring := revocation.Flag("ring"); ring != "" && ring != intent.Ring {
-		return false
-	}
-	if version, err := strconv.Atoi(revocation.Flag("version")); err == nil && version > 0 {
-		return intent.KeyVersion <= version
-	}
-	return revocation.Flag("all") == "true"
+	return revocation.SelectsKey(intent.Ring,
+		func(kid string) bool { return kid == intent.KID },
+		func(version int) bool { return intent.KeyVersion <= version })
 }
 
 // isRevokedBy reports whether a bulk revocation covers the traced token or another token in
