@@ -14,14 +14,13 @@ import (
 // printRevocation prints the kids to revoke and, for each ring, the affected versions and the
 // writes to Vault. A folded plan has no writes, and names each kid once.
 func (r *revocation) printRevocation() {
-	p := r.plan
-	cli.PrintNotes(r.cmd, p.Notes...)
+	cli.PrintNotes(r.cmd, r.plan.Notes...)
 	cli.Printf(r.cmd, "%s", r.login.Scope())
 
-	r.printKIDs(p, p.KIDs, "Add to the revocation list (replicas will no longer publish, use or accept these keys, regardless of their state in Vault):")
-	for i := range p.Rings {
-		r.printRingRevocation(&p.Rings[i])
-		r.printKIDs(p, p.Rings[i].Deferred, "Then add to the revocation list, once Vault no longer has these keys, so that a restore cannot bring them back:")
+	r.printKIDs(r.plan.KIDs, "Add to the revocation list (replicas will no longer publish, use or accept these keys, regardless of their state in Vault):")
+	for _, ring := range r.plan.Rings {
+		r.printRingRevocation(&ring)
+		r.printKIDs(ring.Deferred, "Then add to the revocation list, once Vault no longer has these keys, so that a restore cannot bring them back:")
 	}
 	if r.target.All && r.target.Ring == "" {
 		r.warnUnreachedKeys()
@@ -35,22 +34,22 @@ func (r *revocation) endPlan() {
 	}
 }
 
-// printKIDs prints a list of p's kids, unless it is empty.
-func (k *keysSession) printKIDs(p *keyadmin.RevocationPlan, kids []keyadmin.RevokedKID, title string) {
-	if k.folded {
+// printKIDs prints a list of the plan's kids, unless it is empty.
+func (r *revocation) printKIDs(kids []keyadmin.RevokedKID, title string) {
+	if r.folded {
 		kids = slices.Clone(kids)
-		for _, r := range p.Rings {
-			for _, v := range r.Affected { // printRingRevocation names these
+		for _, ring := range r.plan.Rings {
+			for _, v := range ring.Affected { // printRingRevocation names these
 				kids = slices.DeleteFunc(kids, func(kid keyadmin.RevokedKID) bool { return kid.KID == v.KID })
 			}
 		}
 	}
 
 	if len(kids) > 0 {
-		cli.Printf(k.cmd, "%s\n", title)
+		cli.Printf(r.cmd, "%s\n", title)
 	}
 	for _, kid := range kids {
-		k.cmd.Printf("  %s\n", kid.KID)
+		r.cmd.Printf("  %s\n", kid.KID)
 	}
 }
 

@@ -26,11 +26,13 @@ func (r *revocation) explainFailure(ctx context.Context, outcome *keyadmin.Outco
 	} else if len(outcome.Missing) > 0 {
 		cli.Bad.PrintErrf(r.cmd, "\n*** NOT REVOKED: neither Redis nor the revocation log in Vault has %s\n\n", strings.Join(outcome.Missing, ", "))
 	}
+
 	failure = errors.Join(failure, r.otherVaultsErr)
 	inUnreadRing := r.plan.Incomplete != nil && len(r.plan.Unlisted) > 0 // the kids may belong to a ring that could not be read
 	if inUnreadRing || len(outcome.SigningVersions)+len(outcome.Skipped) < len(r.plan.Rings) {
 		failure = fmt.Errorf("%w\nuntil the revocation is complete in Vault, a ring with no other signing version cannot issue tokens", failure)
 	}
+
 	env := ""
 	if r.unconfirmed { // with the override, a retry could fail in the same way
 		env = r.withoutOverride()
