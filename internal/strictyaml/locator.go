@@ -125,24 +125,11 @@ func (l *locator) accept(token string) bool {
 func (l *locator) expect(token string) { l.lost = !l.accept(token) || l.lost }
 
 // skipName skips an anchor, an alias or a tag.
-func (l *locator) skipName() {
-	for l.advance(); l.at < len(l.text) && strings.IndexByte(space+",[]{}", l.text[l.at]) < 0; {
-		l.at++
-	}
-}
+func (l *locator) skipName() { l.at = nameEnd(l.text, l.advance()) }
 
 func (l *locator) skipQuoted() {
-	start := l.advance()
-	for i := start + 1; i < len(l.text); i++ {
-		switch quote := l.text[start]; {
-		case quote == '"' && l.text[i] == '\\', quote == '\'' && strings.HasPrefix(l.text[i:], "''"):
-			i++
-		case l.text[i] == quote:
-			l.at = i + 1
-			return
-		}
-	}
-	l.lost = true
+	end, closed := quotedEnd(l.text, l.advance())
+	l.at, l.lost = end, l.lost || !closed
 }
 
 // skipText skips a string without escapes, which differs from its value only in whitespace.
@@ -173,6 +160,27 @@ func nextToken(text string, at int) int {
 		at = skipSpace(text, lineEnd(text, at))
 	}
 	return at
+}
+
+// nameEnd returns the end of the anchor, alias or tag that starts at the given offset.
+func nameEnd(text string, at int) int {
+	for at < len(text) && strings.IndexByte(space+",[]{}", text[at]) < 0 {
+		at++
+	}
+	return at
+}
+
+// quotedEnd returns the end of the string whose opening quote is at start, or else of the text.
+func quotedEnd(text string, start int) (end int, closed bool) {
+	for i := start + 1; i < len(text); i++ {
+		switch quote := text[start]; {
+		case quote == '"' && text[i] == '\\', quote == '\'' && strings.HasPrefix(text[i:], "''"):
+			i++
+		case text[i] == quote:
+			return i + 1, true
+		}
+	}
+	return len(text), false
 }
 
 func lineEnd(text string, at int) int {

@@ -66,6 +66,14 @@ type node struct {
 // is reports whether n, which may be nil, has one of the kinds.
 func (n *node) is(kinds ...kind) bool { return n != nil && slices.Contains(kinds, n.kind) }
 
+// describe returns n's kind for a message, with any invisible character that has made n a string.
+func (n *node) describe() string {
+	if problem := CheckInvisible(n.text); problem != "" && n.kind == stringKind {
+		return "a string that " + problem
+	}
+	return n.kind.String()
+}
+
 func (n *node) isNumberOrBool() bool { return n.is(integerKind, floatKind, nonFiniteKind, boolKind) }
 
 func (n *node) isQuoted() bool { return n.style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -36,18 +35,21 @@ func parse(data []byte) (root *node, failure *syntaxError) {
 		}
 	}()
 
-	text := prepare(data)
-	loader, err := yaml.NewLoader(bytes.NewReader(text), yaml.WithPlugin(depthLimit{}, anyAlias{}))
+	text, failure := limitLookahead(prepare(data))
+	if failure != nil {
+		return nil, failure
+	}
+	loader, err := yaml.NewLoader(strings.NewReader(text), yaml.WithPlugin(depthLimit{}, anyAlias{}))
 	if err != nil {
-		return nil, describeError(err, string(text))
+		return nil, describeError(err, text)
 	}
 
 	for {
 		var document yaml.Node
 		if err := loader.Load(&document); errors.Is(err, io.EOF) {
-			return root, nil
+			break
 		} else if err != nil {
-			return nil, describeError(err, string(text))
+			return nil, describeError(err, text)
 		}
 
 		b := builder{anchors: map[string]anchor{}}
@@ -62,11 +64,16 @@ func parse(data []byte) (root *node, failure *syntaxError) {
 			root = &body
 		}
 	}
+
+	if root == nil {
+		return nil, nil
+	}
+	return root, checkAmbiguous(text, root)
 }
 
 // prepare returns a text with the same values on the same lines as data, in the form that the
 // library reads best.
-func prepare(data []byte) []byte {
+func prepare(data []byte) string {
 	// A file that was converted twice ends its lines in \r\r\n, which would count as two.
 	if bytes.Contains(data, []byte("\r\r\n")) { // ReplaceAll always copies
 		data = bytes.ReplaceAll(data, []byte("\r\r\n"), []byte("\n"))
@@ -79,11 +86,10 @@ func prepare(data []byte) []byte {
 		body = nextToken(text, first+3)
 	}
 	if !strings.HasPrefix(text[body:], "{") {
-		return data
+		return text
 	}
 
-	// The library keeps every token of a JSON file until it knows that no colon follows the last
-	// brace. None can if the first brace is on the line of a document marker.
+	// A document marker on the line of a JSON file's first brace avoids a lookahead; see lookahead.go.
 	head := text[:body]
 	switch line := lineStart(text, body); {
 	case first == body:
@@ -91,7 +97,7 @@ func prepare(data []byte) []byte {
 	case first < line: // the marker is on an earlier line, and becomes a comment
 		head = text[:first] + "#" + text[first:line] + "--- " + text[line:body]
 	}
-	return slices.Concat([]byte(head), joinSurrogates(data[body:]))
+	return head + string(joinSurrogates(data[body:]))
 }
 
 func lineStart(text string, at int) int { return strings.LastIndexAny(text[:at], "\r\n") + 1 }

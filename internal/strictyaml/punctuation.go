@@ -45,13 +45,28 @@ func CheckName(text string) (problem, remedy string) {
 	return CheckPunctuation(text)
 }
 
-// checkUnquoted applies [CheckPunctuation] to a string that is not in straight quotes, and reports
-// whether the string is valid.
+// checkWhitespace is like [CheckPunctuation] for whitespace that was meant as layout, but has become
+// part of an unquoted string.
+func checkWhitespace(text string) (problem, remedy string) {
+	switch {
+	case strings.TrimSpace(text) != text: // YAML has removed any plain spaces
+		return CheckInvisible(text), "replace it with a plain space, or quote the string if it belongs there"
+	case strings.Contains(text, "\n\n"):
+		return "continues after several blank lines", "add the missing comma or dash, or quote the string"
+	}
+	return "", ""
+}
+
+// checkUnquoted applies checkWhitespace and [CheckPunctuation] to a string that is not in straight
+// quotes, and reports whether the string is valid.
 func (d *Document) checkUnquoted(at Position, n *node) bool {
 	if !n.isPlain() {
 		return true
 	}
-	problem, remedy := CheckPunctuation(n.text)
+	problem, remedy := checkWhitespace(n.text)
+	if problem == "" {
+		problem, remedy = CheckPunctuation(n.text)
+	}
 	if problem != "" {
 		d.Reject(at, problem, remedy)
 	}
