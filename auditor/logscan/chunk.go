@@ -19,10 +19,6 @@ type chunk[T any] struct {
 	consumed chan struct{}
 }
 
-// longChunk is the size above which a chunk is neither reused nor followed by another before it has
-// been consumed. A longer line is read by one file at a time, and waits in the file's [backlog].
-const longChunk = 4 * bufferLen
-
 // An item is a line and the Parser's results for it.
 type item[T any] struct {
 	line  Line
@@ -34,15 +30,6 @@ type item[T any] struct {
 	spilled *io.SectionReader
 }
 
-// maxReady is how many chunks of a file wait for the Reader. It does not depend on the number of
-// cores, so neither does memory use. More would not help, because one goroutine has to decompress
-// them all.
-const maxReady = 4
-
-// linesPerChunk returns the length of chunks. It falls as more files are read at once, which
-// limits memory use.
-func linesPerChunk(files int) int { return min(max(512/files, 16), 128) }
-
 // readAhead sends the chunks of s to the Reader, and parses each in a goroutine of its own.
 func (r *Reader[T]) readAhead(s *stream[T]) {
 	var parsers sync.WaitGroup
@@ -52,11 +39,11 @@ func (r *Reader[T]) readAhead(s *stream[T]) {
 	for ended := false; !ended && r.ctx.Err() == nil; {
 		var c *chunk[T]
 		select {
-		case c = <-r.free:
+		case c = <-s.share.free:
 		default:
 			c = &chunk[T]{}
 		}
-		s.fill(c, linesPerChunk(int(r.streams.Load())))
+		s.fill(c)
 		ended = c.isLast
 		consumed := c.consumed
 
@@ -104,10 +91,10 @@ func (r *Reader[T]) restore(it *item[T]) (err error) {
 }
 
 // fill replaces the contents of c with the next lines of the file.
-func (s *stream[T]) fill(c *chunk[T], maxLines int) {
+func (s *stream[T]) fill(c *chunk[T]) {
 	c.text, c.items, c.isLast = c.text[:0], c.items[:0], false
 	size := 0 // of the records, which c.text lacks if they were unwrapped or joined
-	for len(c.items) < maxLines && max(len(c.text), size) < bufferLen && !c.isLast {
+	for len(c.items) < s.share.maxLines && max(len(c.text), size) < s.share.bufferLen && !c.isLast {
 		if it, ok := s.nextItem(c); ok {
 			size += len(it.line.Text)
 			if hasTooManyValues(it.line.Text) {
@@ -117,20 +104,20 @@ func (s *stream[T]) fill(c *chunk[T], maxLines int) {
 		}
 		c.isLast = s.err != nil && s.pending.len() == 0
 	}
-	if max(cap(c.text), size) > longChunk {
+	if max(cap(c.text), size) > s.share.longChunk() {
 		c.consumed = make(chan struct{})
 	}
 }
 
-// recycle offers a consumed chunk for reuse by any file.
-func (r *Reader[T]) recycle(c *chunk[T]) {
+// recycle offers a consumed chunk for reuse by any file with this share.
+func (s *share[T]) recycle(c *chunk[T]) {
 	clear(c.items) // they may refer to unwrapped copies of their lines
 	if c.consumed != nil {
 		close(c.consumed)
 		return
 	}
 	select {
-	case r.free <- c:
+	case s.free <- c:
 	default:
 	}
 }

@@ -114,7 +114,7 @@ func (d *document) next() bool {
 	if !d.budget.spend(s.pos) {
 		d.rest, d.line, d.err = nil, nil, errTooDeep
 	}
-	if len(d.buf) > longChunk && len(d.rest) < len(d.buf)/4 { // release the memory of a long value
+	if len(d.buf) > 4*bufferLen && len(d.rest) < len(d.buf)/4 { // release the memory of a long value
 		d.buf, d.rest = nil, bytes.Clone(d.rest)
 	}
 	return true

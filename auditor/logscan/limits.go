@@ -16,6 +16,9 @@ const (
 	maxValues = 500_000
 	// maxFiles limits the files of one log, which take about 600 bytes each.
 	maxFiles = 200_000
+	// maxOverlap limits the files of one log that have lines for the same time, each of which needs
+	// a [share]. A deployment has about one for each replica or Vault node.
+	maxOverlap = 1000
 )
 
 // Values of [Line.Loss] for a line that exceeds a limit.

@@ -69,7 +69,7 @@ func (s *stream[T]) nextItem(c *chunk[T]) (item[T], bool) {
 	it := item[T]{line: s.line}
 	text, spilled := s.pending.pop()
 	if spilled != nil {
-		if spilled.Size() > longChunk {
+		if spilled.Size() > int64(s.share.longChunk()) {
 			s.turn.take()
 			it.spilled = spilled
 		}
@@ -106,7 +106,7 @@ func (s *stream[T]) nextLine(c *chunk[T]) (Line, bool) {
 
 	records, ok := s.findRecords(&l, text)
 	if !ok || s.file.moved.has(s.lineNumber) { // only now, because the line may complete a split one
-		if len(text) > longChunk {
+		if len(text) > s.share.longChunk() {
 			c.text = nil
 		}
 		return l, false
@@ -123,7 +123,7 @@ func (s *stream[T]) nextLine(c *chunk[T]) (Line, bool) {
 		size += len(record)
 	}
 	// A file that is read alone never waits for another.
-	if max(len(text), size) > longChunk && s.streams.Load() > 1 && s.pending.spill(records) {
+	if max(len(text), size) > s.share.longChunk() && s.streams.Load() > 1 && s.pending.spill(records) {
 		c.text = nil
 		return l, false
 	}
@@ -135,20 +135,20 @@ func (s *stream[T]) nextLine(c *chunk[T]) (Line, bool) {
 // readLine appends a line to c.text, and returns that line.
 func (s *stream[T]) readLine(c *chunk[T]) (line []byte, tooLong bool) {
 	start := len(c.text)
-	c.text, tooLong, s.err = appendLine(c.text, s.in, s.turn.take)
+	c.text, tooLong, s.err = appendLine(c.text, s.in, s.share.longChunk(), s.turn.take)
 	return slices.Clip(c.text[start:]), tooLong
 }
 
 // appendLine appends a line, including its newline, to text. It truncates oversized lines, and
-// calls beforeLong before each step that takes the line beyond longChunk.
-func appendLine(text []byte, in *bufio.Reader, beforeLong func()) (_ []byte, tooLong bool, _ error) {
+// calls beforeLong before each step that takes the line beyond long bytes.
+func appendLine(text []byte, in *bufio.Reader, long int, beforeLong func()) (_ []byte, tooLong bool, _ error) {
 	start := len(text)
 	for {
 		part, err := in.ReadSlice('\n')
 		if len(text)-start+len(bytes.TrimSuffix(part, newline)) > MaxLine {
 			tooLong = true
 		}
-		if len(text)-start+len(part) > longChunk {
+		if len(text)-start+len(part) > long {
 			beforeLong()
 		}
 		if !tooLong {

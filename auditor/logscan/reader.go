@@ -14,6 +14,8 @@ import (
 
 	"github.com/klauspost/compress/flate"
 	"github.com/klauspost/compress/gzip"
+
+	"signet/internal/humanize"
 )
 
 // A Parser parses l into value and returns the line's timestamp, or the zero time if the
@@ -35,9 +37,10 @@ type Reader[T any] struct {
 	files  *Files
 	parse  Parser[T]
 
-	free    chan *chunk[T] // consumed chunks, for reuse
-	streams atomic.Int32   // number of files that have been started but not finished
-	turn    chan struct{}  // see [turn]
+	large, small *share[T]
+
+	streams atomic.Int32  // number of files that have been started but not finished
+	turn    chan struct{} // see [turn]
 
 	queued []*file      // files not yet started, ordered by first record
 	open   []*stream[T] // files being read
@@ -58,6 +61,7 @@ type Reader[T any] struct {
 type stream[T any] struct {
 	// Owned by the goroutine until it has sent the last chunk.
 	file       *file
+	share      *share[T]
 	in         *bufio.Reader
 	lineNumber int // number of the last line read
 	unwrapper  unwrapper
@@ -81,7 +85,7 @@ type stream[T any] struct {
 // Read returns a Reader positioned at the start of the files.
 func Read[T any](ctx context.Context, fs *Files, parse Parser[T]) *Reader[T] {
 	r := &Reader[T]{files: fs, parse: parse, queued: fs.files, bytesTotal: fs.Size(), origins: map[string]bool{}}
-	r.free = make(chan *chunk[T], 4*maxReady)
+	r.large, r.small = largeShare[T](), smallShare[T]()
 	r.turn = make(chan struct{}, 1)
 	r.ctx, r.cancel = context.WithCancel(ctx) //nolint:gosec // G118: Close calls it
 	return r
@@ -97,7 +101,16 @@ func (r *Reader[T]) Close() {
 func (r *Reader[T]) openNext() {
 	f := r.queued[0]
 	r.queued = r.queued[1:]
-	in, err := f.reader(bufferLen, &r.bytesRead, &r.files.format)
+	if r.overlapping() >= maxOverlap && !f.isPart {
+		r.err = fmt.Errorf("%s: more than %s files of %s overlap in time; concatenate each day's files", f.name, humanize.Thousands(maxOverlap), r.files.format.Log)
+		return
+	}
+
+	share := r.large
+	if len(r.open) >= maxLargeShares {
+		share = r.small
+	}
+	in, err := f.reader(share.bufferLen, &r.bytesRead, &r.files.format)
 	if err != nil {
 		r.err = fmt.Errorf("%s: %w", f.name, err)
 		return
@@ -106,13 +119,14 @@ func (r *Reader[T]) openNext() {
 	r.streams.Add(1)
 	s := &stream[T]{
 		file:      f,
+		share:     share,
 		in:        in,
 		unwrapper: unwrapper{isRecord: r.files.format.IsRecord},
 		pending:   backlog{dir: r.files.sorted.dir},
 		turn:      turn{taken: r.turn, done: r.ctx.Done()},
 		streams:   &r.streams,
 		origins:   map[string]bool{},
-		ready:     make(chan *chunk[T], maxReady),
+		ready:     make(chan *chunk[T], share.maxReady),
 	}
 	if f.pipe != nil {
 		go r.readAhead(s) // Close does not wait for this goroutine
@@ -123,6 +137,16 @@ func (r *Reader[T]) openNext() {
 	if r.advance(s) {
 		r.open = append(r.open, s)
 	}
+}
+
+// overlapping counts the open files. It omits sorted parts, whose number an operator cannot choose.
+func (r *Reader[T]) overlapping() (n int) {
+	for _, s := range r.open {
+		if !s.file.isPart {
+			n++
+		}
+	}
+	return n
 }
 
 // addOrigin adds a record's origin (see [Line.Origin]) to s.origins. The size of the set is
@@ -218,7 +242,7 @@ func (r *Reader[T]) advance(s *stream[T]) bool {
 func (r *Reader[T]) nextChunk(s *stream[T]) bool {
 	if s.chunk != nil {
 		ended := s.chunk.isLast
-		r.recycle(s.chunk)
+		s.share.recycle(s.chunk)
 		s.chunk = nil
 		if ended {
 			r.finish(s)

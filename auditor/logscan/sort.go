@@ -169,7 +169,7 @@ func (fs *Files) sort(f *file, done *atomic.Int64, canceled func() error) error 
 
 	for number, ended := 1, false; !ended; number++ {
 		var tooLong bool
-		line, tooLong, err = appendLine(line[:0], in, func() {})
+		line, tooLong, err = appendLine(line[:0], in, MaxLine, func() {})
 		ended = errors.Is(err, io.EOF)
 		if err := cmp.Or(err, canceled()); err != nil && !ended {
 			return err
