@@ -33,21 +33,26 @@ func (p Pattern) fill(year, month, day string) string {
 
 // Day returns the files of the day that contains at.
 func (p Pattern) Day(at time.Time) ([]string, error) {
-	if err := p.checkDirectories(at); err != nil {
+	if err := p.checkDirectories(func(dir Pattern) string { return dir.Glob(at) }); err != nil {
 		return nil, err
 	}
 	files, err := globSettled(filepath.Glob, p.Glob(at))
+	return withoutCopies(files), err
+}
+
+// withoutCopies omits the compressed files that only repeat another of the files.
+func withoutCopies(files []string) []string {
 	return slices.DeleteFunc(slices.Clone(files), func(file string) bool {
 		original, compressed := strings.CutSuffix(file, ".gz")
 		return compressed && slices.Contains(files, original) && isCopy(file, original)
-	}), err
+	})
 }
 
-// checkDirectories returns an error if a directory of the day cannot be read. [filepath.Glob]
-// would skip it, and with it perhaps a whole Vault node.
-func (p Pattern) checkDirectories(at time.Time) (err error) {
-	for dir := filepath.Dir(string(p)); err == nil && Pattern(dir).Glob(at) != dir; dir = filepath.Dir(dir) {
-		err = checkReadable(Pattern(dir).Glob(at))
+// checkDirectories returns an error if a directory with a date, which fill puts in, cannot be read.
+// [filepath.Glob] would skip it, and with it perhaps a whole Vault node.
+func (p Pattern) checkDirectories(fill func(Pattern) string) (err error) {
+	for dir := filepath.Dir(string(p)); err == nil && fill(Pattern(dir)) != dir; dir = filepath.Dir(dir) {
+		err = checkReadable(fill(Pattern(dir)))
 	}
 	return err
 }

@@ -43,9 +43,9 @@ func (p Pattern) Select(period logscan.Span, before, after time.Duration, now ti
 		first = p.firstYear(now)
 	}
 
-	s := &Selection{}
+	s, index := &Selection{}, NewIndex(p)
 	for day := first; day.Before(end.Add(after)); day = day.Add(oneDay) {
-		files, err := p.Day(day)
+		files, err := index.Day(day)
 		if err != nil {
 			return nil, err
 		}

@@ -16,11 +16,12 @@ import (
 // precede [Run.Do]. A day whose files cannot be listed stays closed, but causes an error.
 func (r *Run) Prepare(days []*Day) (err error) {
 	var listErr error
+	files := r.Files()
 	for i, d := range days {
 		// The oldest file marks the start, so that a later `since` cannot drop days that are waiting.
 		save := i == 0 && d.State == Open && d.Tried.IsZero()
 		if d.State != Open {
-			stamps, newest, err := r.stampFiles(d)
+			stamps, newest, err := files.stamp(d)
 			if err != nil && listErr == nil { // one cause can affect years of days
 				listErr = fmt.Errorf("looking for new lines of %s: %w", d.Date(), err)
 			}
@@ -45,19 +46,25 @@ func (r *Run) Prepare(days []*Day) (err error) {
 	return errors.Join(listErr, err)
 }
 
+// Files finds the own files of days. It may not see changes after its first use.
+type Files struct{ vaultLog, records *archive.Index }
+
+// Files returns the files of r's logs.
+func (r *Run) Files() Files { return Files{archive.NewIndex(r.VaultLog), archive.NewIndex(r.Records)} }
+
 // IsCurrent reports whether a closed day's own files are known not to have changed since its check.
-func (r *Run) IsCurrent(d *Day) bool {
-	stamps, newest, err := r.stampFiles(d)
+func (f Files) IsCurrent(d *Day) bool {
+	stamps, newest, err := f.stamp(d)
 	return err == nil && !d.hasChanged(stamps, newest)
 }
 
-// stampFiles returns a stamp for each of d's own files, and their newest modification time. A stamp
+// stamp returns a stamp for each of d's own files, and their newest modification time. A stamp
 // reveals a file that arrives with an old modification time, and stays the same when the archive
 // moves and compresses the file.
-func (r *Run) stampFiles(d *Day) (stamps []string, newest time.Time, err error) {
+func (f Files) stamp(d *Day) (stamps []string, newest time.Time, err error) {
 	stamps = []string{}
-	for _, pattern := range []archive.Pattern{r.VaultLog, r.Records} {
-		files, listErr := pattern.Day(d.From)
+	for _, index := range []*archive.Index{f.vaultLog, f.records} {
+		files, listErr := index.Day(d.From)
 		err = archive.JoinErrors(err, listErr)
 		for _, path := range files {
 			info, err := os.Stat(path)

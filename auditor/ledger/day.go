@@ -67,7 +67,7 @@ type Day struct {
 	// Acceptances holds the lines of the accept file that the day relies on, by ID.
 	Acceptances map[string]Acceptance `json:"acceptances,omitempty"`
 
-	// stamps identifies the day's own files at the last check, in order; see [Run.stampFiles]. It is
+	// stamps identifies the day's own files at the last check, in order; see [Files.stamp]. It is
 	// nil in a result of 0.21.0 or earlier.
 	stamps []string
 	// adopted is set if such a release closed the day, so that its stamps are from the upgrade.

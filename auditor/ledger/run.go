@@ -77,7 +77,7 @@ func (r *Run) attempt(ctx context.Context, days []*Day, i int) error {
 	h.Tried, h.Error, h.Recheck = r.Now().UTC(), "the last attempt has not finished", nil
 	_ = h.save(r.Dir) // the second call reports a lasting error
 
-	stamps, _, _ := r.stampFiles(h.Day) // Reconcile reports an error
+	stamps, _, _ := r.Files().stamp(h.Day) // Reconcile reports an error
 	result, err := r.Reconcile(h.Day, h.sought())
 	if err == nil {
 		h.stamps, h.adopted = stamps, false

@@ -89,6 +89,7 @@ func completeDays(auditor *config.Auditor, period logscan.Span, listed *logmerge
 	}
 	days, _ := ledger.Load(auditor.Results, auditor.Since, time.Now()) // without results, every day is reconciled
 	run := ledger.Run{VaultLog: archive.Pattern(auditor.VaultLog), Records: archive.Pattern(auditor.Records)}
+	files := run.Files()
 	start := cmp.Or(period.From, listed.Records.From)
 
 	for _, d := range days {
@@ -98,7 +99,7 @@ func completeDays(auditor *config.Auditor, period logscan.Span, listed *logmerge
 		}
 
 		switch got := listed.TokensOn(d.From); {
-		case got >= want && run.IsCurrent(d):
+		case got >= want && files.IsCurrent(d):
 			complete = append(complete, d)
 		case got < want && !d.From.Before(start): // otherwise the day's first hours may just have expired
 			return nil, fmt.Errorf("tokens may be missing: %s had %s when it was closed, but its records now have %d; restore their files, or %s",
