@@ -40,8 +40,12 @@ func Validate(text []byte) error {
 	return textfile.Validate(text)
 }
 
-var errTooLarge = fmt.Errorf("the limit is %d MiB, %s lines and %s cells; check that this is the right file",
-	MaxSize>>20, humanize.Thousands(maxLines), humanize.Thousands(maxCells))
+var errTooLarge = fmt.Errorf("the limit is %d MiB, %s lines and %s cells; %s",
+	MaxSize>>20, humanize.Thousands(maxLines), humanize.Thousands(maxCells), FullRemedy)
+
+// FullRemedy is the advice for an accept file that exceeds a limit.
+const FullRemedy = "if this is the accept file, keep a copy, and then delete the lines about its oldest closed days; " +
+	"those days stay closed, but to reconcile or report on them again, pass the copy with --accept"
 
 var formula = regexp.MustCompile(`(^|[,;])[\pZ"]*[-=+@]`)
 

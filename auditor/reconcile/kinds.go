@@ -83,9 +83,10 @@ var (
 	BrokenChain = defineKind(Kind(records.BrokenChain), 0, compareRecords)
 	// BadRecord is a line that is not a valid record.
 	BadRecord = defineKind(Kind(records.BadRecord), 0, compareRecords)
-	// DamagedLog means that a line or a compressed file is truncated.
+	// DamagedLog means that a line or a compressed file is truncated, or that a line exceeds a limit.
 	DamagedLog = defineKind(Kind(records.DamagedLog), inconclusive,
-		"check whether the process that wrote the log crashed at that time; if it did not, the log was damaged later, so use your off-host copy")
+		"if the line exceeds a limit, read it yourself and find out what wrote it, because it can hide a signature; "+
+			"otherwise, unless the log's writer crashed at that time, the log was damaged later, so use your off-host copy")
 	// BrokenAnchor means that a canary's reference in the audit log is not the hash of the
 	// preceding record, or that a request's header is not the hash of its last intent record.
 	BrokenAnchor = defineKind("broken_anchor", mismatch|inaccurate, compareRecords)

@@ -54,7 +54,7 @@ func TestOversizedFlagFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, stderr := newAuditFixture(t, unhashedLog).reconcile(clitest.ExitFailed, "--accept", hugeFile)
-	clitest.WantContains(t, stderr, "--accept "+hugeFile, "the limit is 16 MiB")
+	clitest.WantContains(t, stderr, "--accept "+hugeFile, "the limit is 16 MiB", "oldest closed days")
 
 	f := newTraceFixture(t, unhashedLog)
 	_, stderr = f.trace(clitest.ExitFailed, f.token, "-", "--vault-log", f.logPath, "--jwks", hugeFile)

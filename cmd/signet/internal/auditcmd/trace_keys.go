@@ -26,7 +26,7 @@ func (o *traceOptions) keySource(login *cli.OperatorLogin, auditor *auditorLogin
 		return vaultKeySource(login, auditor), nil
 	}
 
-	text, readErr := readFlagFile("jwks", o.jwks, jws.MaxKeysSize)
+	text, readErr := readFlagFile("jwks", o.jwks, jws.MaxKeysSize, "check that this is the right file")
 	if errors.Is(readErr, errTooLarge) {
 		return nil, readErr
 	}
