@@ -20,59 +20,6 @@ func (i *Issuer) ListSessions(ctx context.Context, caller *Caller, r refresh.Lis
 	return sessions, next, i.metrics.reject(ctx, "list_sessions", err)
 }
 
-// RevokeSession revokes a session and its access tokens, and returns the number of sessions
-// revoked (0 or 1). It revokes nothing if the session has already expired or been revoked, if
-// the client may not manage the session, or if subject is set and differs from the
-// session's subject.
-func (i *Issuer) RevokeSession(ctx context.Context, caller *Caller, sid, subject string) (n int, err error) {
-	owner, err := permittedOwner(caller.Client, refresh.Owner{Subject: subject})
-	if err != nil {
-		return 0, i.metrics.reject(ctx, "end_sessions", err)
-	}
-
-	revoked, confirmed, err := i.cfg.Sessions.RevokeOrConfirm(ctx, sid, owner)
-	if revoked {
-		n = 1
-	}
-
-	// A revocation may succeed despite an error. Its retry then revokes nothing, but must be
-	// recorded, because the audit relies only on confirmed revocations.
-	if confirmed || err != nil {
-		r := caller.Record
-		r.Kind = "session"
-		r.SID = sid
-		i.recordRevocation(r, err)
-	}
-	if err == nil && !confirmed && subject != "" {
-		err = i.rejectIfMissed(ctx, owner)
-	}
-	return n, i.metrics.reject(ctx, "end_sessions", err)
-}
-
-// RevokeSessions revokes all sessions of the given owner, which is a subject, a client, or
-// the combination of a subject and a client. It also revokes every access token issued to
-// that owner so far, including tokens that do not belong to a session.
-//
-// It returns the number of sessions revoked. If it runs out of time while counting them,
-// n is a lower bound and more is set to true. A revocation that has [Missed] is stored, but fails.
-func (i *Issuer) RevokeSessions(ctx context.Context, caller *Caller, owner refresh.Owner) (n int, more bool, err error) {
-	owner, err = requireOwner(caller.Client, owner)
-	if err != nil {
-		return 0, false, i.metrics.reject(ctx, "end_sessions", err)
-	}
-	n, more, err = i.cfg.Sessions.RevokeAll(ctx, owner)
-	r := caller.Record
-	r.Kind = "sessions"
-	r.Subject = owner.Subject
-	r.Owner = owner.ClientID
-	r.Count = n
-	i.recordRevocation(r, err)
-	if err == nil && n == 0 && !more {
-		err = i.rejectIfMissed(ctx, owner)
-	}
-	return n, more, i.metrics.reject(ctx, "end_sessions", err)
-}
-
 // permittedOwner restricts o to the client's own sessions, unless the client is allowed to
 // manage the sessions of all clients.
 func permittedOwner(client *clients.Client, o refresh.Owner) (refresh.Owner, error) {

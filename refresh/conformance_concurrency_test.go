@@ -125,7 +125,7 @@ func refreshRacesWithRevoke(f *fixture) {
 		})
 
 		<-started
-		if _, err := f.store.RevokeToken(f.ctx(), token, client); err != nil {
+		if _, err := f.store.RevokeToken(f.ctx(), token, client, false); err != nil {
 			f.t.Fatalf("revoking: %v", err)
 		}
 

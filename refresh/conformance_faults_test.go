@@ -311,7 +311,7 @@ func redisErrors(f *fixture) {
 			f.t.Fatalf("%s: the commit was sent %d times, want once", text, calls.Load())
 		}
 
-		_, err = f.store.RevokeToken(f.ctx(), token, client)
+		_, err = f.store.RevokeToken(f.ctx(), token, client, false)
 		f.wantUnavailable(err)
 		_, err = f.store.Revoke(f.ctx(), session.SID, refresh.Owner{})
 		f.wantUnavailable(err)

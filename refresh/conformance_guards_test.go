@@ -94,7 +94,7 @@ func createKeepsTombstone(f *fixture) {
 	family := refresh.NewFamily()
 	token, _, err := f.store.Create(f.ctx(), family, newSession())
 	f.must(err)
-	_, err = f.store.RevokeToken(f.ctx(), token, client)
+	_, err = f.store.RevokeToken(f.ctx(), token, client, false)
 	f.must(err)
 	_, _, err = f.store.Create(f.ctx(), family, newSession())
 	f.wantUnavailable(err)
@@ -108,7 +108,7 @@ func revokeWithoutRecordKey(f *fixture) {
 		f.keys.SetDown(true)
 		return next(ctx, cmd)
 	})
-	_, err := f.store.RevokeToken(f.ctx(), token, client)
+	_, err := f.store.RevokeToken(f.ctx(), token, client, false)
 	f.wantUnavailable(err)
 	if !errors.Is(err, refreshtest.ErrKeysDown) {
 		f.t.Fatalf("got error %v, want ErrKeysDown", err)

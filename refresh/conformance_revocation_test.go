@@ -8,7 +8,7 @@ import (
 var revokeTests = map[string]func(*fixture){
 	"RevokeWithAnyGeneration": revokeWithAnyGeneration,
 	"RevokeByOtherClient":     revokeByOtherClient,
-	"RevokeAnyToken":          revokeAnyToken,
+	"RevokeAnyOwnersToken":    revokeAnyOwnersToken,
 	"RevokeAnyTamperedToken":  revokeAnyTamperedToken,
 	"RevokeIsIdempotent":      revokeIsIdempotent,
 	"RevokeInvalidSIDs":       revokeInvalidSIDs,
@@ -18,7 +18,7 @@ var revokeTests = map[string]func(*fixture){
 func revokeWithAnyGeneration(f *fixture) {
 	for g := range 5 {
 		tokens, session := f.createGenerations(5)
-		if _, err := f.store.RevokeToken(f.ctx(), tokens[g], client); err != nil {
+		if _, err := f.store.RevokeToken(f.ctx(), tokens[g], client, false); err != nil {
 			f.t.Fatalf("revoking with the token of generation %d: %v", g+1, err)
 		}
 		f.wantInactive(session.SID)
@@ -30,19 +30,19 @@ func revokeWithAnyGeneration(f *fixture) {
 // A client cannot revoke another client's token, and the attempt is reported.
 func revokeByOtherClient(f *fixture) {
 	token, session := f.create()
-	_, err := f.store.RevokeToken(f.ctx(), token, "other")
+	_, err := f.store.RevokeToken(f.ctx(), token, "other", false)
 	f.wantCause(err, refresh.CauseClient)
 	f.wantEvents(refresh.EventForeignClient)
 	f.wantActive(session.SID)
 	f.mustRefresh(token)
 }
 
-// RevokeAnyToken revokes another client's session, and only that one, without an event.
-func revokeAnyToken(f *fixture) {
+// With anyOwner, RevokeToken revokes another client's session, and only that one, without an event.
+func revokeAnyOwnersToken(f *fixture) {
 	token, session := f.create()
 	_, other := f.create()
 
-	sid, err := f.store.RevokeAnyToken(f.ctx(), token, "other")
+	sid, err := f.store.RevokeToken(f.ctx(), token, "other", true)
 	if err != nil {
 		f.t.Fatalf("revoking: %v", err)
 	}
@@ -62,7 +62,7 @@ func revokeAnyTamperedToken(f *fixture) {
 	token, session := f.create()
 	f.writeRecord(f.t, session.SID, f.readRecord(f.t, session.SID)+"x")
 
-	if _, err := f.store.RevokeAnyToken(f.ctx(), token, "other"); err != nil {
+	if _, err := f.store.RevokeToken(f.ctx(), token, "other", true); err != nil {
 		f.t.Fatalf("revoking: %v", err)
 	}
 
@@ -79,7 +79,7 @@ func revokeIsIdempotent(f *fixture) {
 		if _, err := f.store.Revoke(f.ctx(), session.SID, refresh.Owner{}); err != nil {
 			f.t.Fatalf("revoking: %v", err)
 		}
-		if _, err := f.store.RevokeToken(f.ctx(), token, client); err != nil {
+		if _, err := f.store.RevokeToken(f.ctx(), token, client, false); err != nil {
 			f.t.Fatalf("revoking by token: %v", err)
 		}
 	}

@@ -399,8 +399,8 @@ func revokeChecksOwner(f *fixture) {
 	token, session := f.loginToClient(f.uniqueName("alice"), f.uniqueName("web"))
 	revoke := func(clientID string, want bool) {
 		f.t.Helper()
-		if revoked, err := f.store.Revoke(f.ctx(), session.SID, refresh.Owner{ClientID: clientID}); err != nil || revoked != want {
-			f.t.Fatalf("as %s: Revoke = %v, %v; want %v", clientID, revoked, err, want)
+		if got, err := f.store.Revoke(f.ctx(), session.SID, refresh.Owner{ClientID: clientID}); err != nil || got.Revoked != want {
+			f.t.Fatalf("as %s: Revoke = %v, %v; want %v", clientID, got.Revoked, err, want)
 		}
 	}
 	revoke("other", false)

@@ -40,7 +40,7 @@ func modifiedTokens(f *fixture) {
 
 		_, _, err := f.refresh(text)
 		f.wantInvalid(err)
-		_, err = f.store.RevokeToken(f.ctx(), text, client)
+		_, err = f.store.RevokeToken(f.ctx(), text, client, false)
 		f.wantInvalid(err)
 
 		_, err = f.store.Inspect(f.ctx(), text, client)

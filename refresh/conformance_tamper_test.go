@@ -211,7 +211,7 @@ func tamperedRecordIsRevocable(f *fixture) {
 	token, session := f.create()
 	record := f.readRecord(f.t, session.SID)
 	f.writeRecord(f.t, session.SID, record[:len(record)-1])
-	if _, err := f.store.RevokeToken(f.ctx(), token, client); err != nil {
+	if _, err := f.store.RevokeToken(f.ctx(), token, client, false); err != nil {
 		f.t.Fatalf("revoking: %v", err)
 	}
 	f.wantEvents(refresh.EventTampered)

@@ -343,7 +343,7 @@ var revocations = []revocation{
 		return p.denied.Deny(ctx, u.token.ID, time.Hour)
 	}},
 	{"refresh token", session, func(ctx context.Context, p *process, u *user) error {
-		_, err := p.RevokeToken(ctx, u.newest, u.owner.ClientID)
+		_, err := p.RevokeToken(ctx, u.newest, u.owner.ClientID, false)
 		return err
 	}},
 	{"sid", session, func(ctx context.Context, p *process, u *user) error {
@@ -351,8 +351,8 @@ var revocations = []revocation{
 		return err
 	}},
 	{"own sid", session, func(ctx context.Context, p *process, u *user) error {
-		_, confirmed, err := p.RevokeOrConfirm(ctx, u.token.SID, u.owner)
-		if err == nil && !confirmed {
+		got, err := p.Revoke(ctx, u.token.SID, u.owner)
+		if err == nil && !got.Confirmed {
 			return errNotRevoked
 		}
 		return err

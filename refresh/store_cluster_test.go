@@ -61,8 +61,8 @@ func TestUnresponsiveNode(t *testing.T) {
 			t.Fatalf("listed %d sessions, %v, want 1", len(page), err)
 		}
 	}
-	if revoked, err := store.Revoke(t.Context(), session.SID, refresh.Owner{ClientID: session.ClientID}); err != nil || !revoked {
-		t.Fatalf("Revoke = %v, %v, want true", revoked, err)
+	if got, err := store.Revoke(t.Context(), session.SID, refresh.Owner{ClientID: session.ClientID}); err != nil || !got.Revoked {
+		t.Fatalf("Revoke = %v, %v, want true", got.Revoked, err)
 	}
 }
 

@@ -55,7 +55,7 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 			return err
 		},
 		"by refresh token": func(_ *refresh.Session, usedToken string) error {
-			_, err := store.RevokeToken(ctx, usedToken, clientID)
+			_, err := store.RevokeToken(ctx, usedToken, clientID, false)
 			return err
 		},
 		"by token reuse": func(_ *refresh.Session, usedToken string) error {

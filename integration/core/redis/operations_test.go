@@ -108,7 +108,7 @@ func runSessionOperations(ctx context.Context, client redis.UniversalClient) err
 	collect("list", err)
 	_, err = store.CountStarted(ctx, clientID, time.Now().Add(-time.Hour))
 	collect("count", err)
-	_, err = store.RevokeToken(ctx, token, clientID)
+	_, err = store.RevokeToken(ctx, token, clientID, false)
 	collect("revoke a token", err)
 
 	_, session := create()
@@ -172,7 +172,7 @@ func runGuardOperations(ctx context.Context, client redis.UniversalClient) error
 	id := session.SID
 	record, readErr := client.Get(ctx, "signet:s:"+id).Result()
 	_, loginErr := store.AddLogin(ctx, &session, refresh.Login{Names: []string{"login:" + id}, SignedAt: time.Now()})
-	_, tokenErr := store.RevokeToken(ctx, token, clientID)
+	_, tokenErr := store.RevokeToken(ctx, token, clientID, false)
 	_, _, ownerErr := store.RevokeAll(ctx, refresh.Owner{Subject: id})
 	_, logoutErr := store.RevokeLogin(ctx, "login:"+id, time.Now())
 	denyErr := state.Denied.Deny(ctx, id, time.Minute)
