@@ -46,7 +46,7 @@ func restrictedIDJAG(s *federationServer, client string) string {
 	return restrictedProviderToken(s, client)
 }
 
-// This test follows the table in docs/token-exchange.md. Only the client "listing" has a claims
+// This test follows the table in docs/integrate/token-exchange.md. Only the client "listing" has a claims
 // setting.
 func TestWhatSubjectTokenPassesOn(t *testing.T) {
 	t.Parallel()

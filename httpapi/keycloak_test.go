@@ -100,7 +100,7 @@ func newKeycloakServer(t *testing.T, oldnew ...string) (*federationServer, keycl
 	k := keycloakClient{identityProvider: newIdentityProvider(t, realm), id: "intranet"}
 	secret, hash := clients.NewSecret()
 	s.secrets[k.id] = secret
-	page := doctest.Read(t, "docs/users.md")
+	page := doctest.Read(t, "docs/integrate/identity-providers.md")
 	file := page.BlockWith(t, "- id: intranet", realm+`"`, realm+`", jwks: {url: "`+k.jwksServer.URL+`"}`, "sha256:...", hash)
 	testutil.WriteFile(t, s.clientsPath, doctest.Replace(t, page.Name, file, oldnew...))
 	if err := s.clients.Reload(); err != nil || len(s.clients.Errors()) > 0 {
@@ -131,7 +131,7 @@ func TestKeycloakRoleAndGroup(t *testing.T) {
 	wantRejected(other.accessToken(ada, "onrtac"), "azp")
 
 	const documentedGroup = "groups: /staff"
-	if !strings.Contains(doctest.Read(t, "docs/users.md").Prose(), "`"+documentedGroup+"`") {
+	if !strings.Contains(doctest.Read(t, "docs/integrate/identity-providers.md").Prose(), "`"+documentedGroup+"`") {
 		t.Errorf("the manual does not show the rule %s", documentedGroup)
 	}
 	s, k = newKeycloakServer(t, documentedRole, documentedGroup)

@@ -23,7 +23,7 @@ type entryChange struct {
 	federated     bool
 }
 
-// TestEntryChangesTable makes each change that docs/sessions.md lists, and expects the effect
+// TestEntryChangesTable makes each change that docs/integrate/sessions.md lists, and expects the effect
 // that the table gives.
 func TestEntryChangesTable(t *testing.T) {
 	t.Parallel()
@@ -111,7 +111,7 @@ func (s *sessionSite) wantSuspended(session siteResponse, cell string, original 
 // hasEffect refreshes the session, and reports whether cell describes the result.
 func (s *sessionSite) hasEffect(session siteResponse, cell string) bool {
 	s.t.Helper()
-	if cell == "Needs a proof, and a [browser's proof](recipes/dpop.md#browsers) binds the session to its key" {
+	if cell == "Needs a proof, and a [browser's proof](dpop.md#browsers) binds the session to its key" {
 		s.wantError(s.refresh("app", session), "invalid_dpop_proof")
 		s.key = dpoptest.NewKey(s.t)
 		session = s.must(s.refresh("app", session))
@@ -147,7 +147,7 @@ func (s *sessionSite) hasEffect(session siteResponse, cell string) bool {
 
 func TestEnableDPoPProcedure(t *testing.T) {
 	t.Parallel()
-	steps := doctest.Read(t, "docs/recipes/dpop.md").Section(t, "Enable DPoP").Text
+	steps := doctest.Read(t, "docs/integrate/dpop.md").Section(t, "Enable DPoP").Text
 	for _, step := range []string{"Start with the services that [exchange tokens]", "from the end of each chain", "sessions revoke --client"} {
 		if !strings.Contains(steps, step) {
 			t.Errorf("the procedure lacks %q", step)

@@ -10,11 +10,11 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestRememberMe sets up the two clients that docs/sessions.md suggests, and checks that
+// TestRememberMe sets up the two clients that docs/integrate/sessions.md suggests, and checks that
 // either can log the user out.
 func TestRememberMe(t *testing.T) {
 	t.Parallel()
-	advice := regexp.MustCompile(`To offer "remember me".*`).FindString(doctest.Read(t, "docs/sessions.md").Text)
+	advice := regexp.MustCompile(`To offer "remember me".*`).FindString(doctest.Read(t, "docs/integrate/sessions.md").Text)
 	settings := regexp.MustCompile("`idle: (\\w+)`.*`idle: (\\w+)`.*`sessions: (\\w+)`").FindStringSubmatch(advice)
 	if settings == nil {
 		t.Fatalf("want both clients' settings, got %q", advice)
@@ -48,7 +48,7 @@ func TestRememberMe(t *testing.T) {
 // with a pairwise subject, so the guide must warn about those.
 func TestKeycloakLockout(t *testing.T) {
 	t.Parallel()
-	guide := doctest.Read(t, "docs/users.md").Section(t, "Keycloak's logouts")
+	guide := doctest.Read(t, "docs/integrate/identity-providers.md").Section(t, "Keycloak's logouts")
 	s, k := newKeycloakServer(t, "refresh_token]", "refresh_token]\n    sessions: all")
 	k.rolesInIDToken = true
 	ada := keycloakPerson("ada", "clerk")
@@ -79,11 +79,11 @@ func TestKeycloakImpersonation(t *testing.T) {
 	}
 }
 
-// TestIntrospectionAdvice checks that the client in docs/verifying.md sees only its own API's
+// TestIntrospectionAdvice checks that the client in docs/integrate/verifying.md sees only its own API's
 // access tokens, and that the page warns about any other client.
 func TestIntrospectionAdvice(t *testing.T) {
 	t.Parallel()
-	advice := doctest.Read(t, "docs/verifying.md").Section(t, "Check whether a token was revoked").Text
+	advice := doctest.Read(t, "docs/integrate/verifying.md").Section(t, "Check whether a token was revoked").Text
 	if !strings.Contains(advice, "`aud`") {
 		t.Errorf("want a check of aud, got %q", advice)
 	}

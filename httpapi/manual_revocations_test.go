@@ -45,7 +45,7 @@ type siteRevocation struct {
 	client               string // the client that the table's cells refer to
 }
 
-// TestRevocationsTable makes each revocation that docs/sessions.md lists, and expects exactly
+// TestRevocationsTable makes each revocation that docs/integrate/sessions.md lists, and expects exactly
 // the sessions and tokens that the table names to stop working.
 func TestRevocationsTable(t *testing.T) {
 	t.Parallel()
@@ -67,7 +67,7 @@ func TestRevocationsTable(t *testing.T) {
 			{caller: "admin", target: "/v1/sessions?client=app", client: "app"},
 			{caller: "admin", target: "/v1/sessions?client=agent", client: "agent"},
 		},
-		"[Back-channel logout](users.md#4-configure-back-channel-logout) with `sid`": {
+		"[Back-channel logout](identity-providers.md#4-configure-back-channel-logout) with `sid`": {
 			{target: "/oauth2/logout", body: "logout_token=laptop"},
 		},
 		"Back-channel logout without `sid`": {{target: "/oauth2/logout", body: "logout_token=alice"}},
@@ -159,7 +159,7 @@ func (s *sessionSite) followAdvice(page, title string) {
 func TestDisabledUserLeavesEveryApplication(t *testing.T) {
 	t.Parallel()
 	s := newSessionSite(t)
-	s.followAdvice("docs/users.md", "Disabled users")
+	s.followAdvice("docs/integrate/identity-providers.md", "Disabled users")
 	v := s.visit(tokenHolder{"alice", "laptop", "wiki"})
 	unused := s.idToken("alice", "laptop")
 	s.advance(time.Minute)
@@ -171,7 +171,7 @@ func TestDisabledUserLeavesEveryApplication(t *testing.T) {
 func TestLogoutEverywhereReachesAgent(t *testing.T) {
 	t.Parallel()
 	s := newSessionSite(t)
-	s.followAdvice("docs/token-exchange.md", "Act on behalf of a user")
+	s.followAdvice("docs/integrate/token-exchange.md", "Act on behalf of a user")
 	token := s.must(s.exchange("agent", s.issue(false).AccessToken, "")).AccessToken
 	s.must(s.call("app", http.MethodDelete, "/v1/sessions?subject=user:alice", ""))
 	if s.verifies(token, "shop") {

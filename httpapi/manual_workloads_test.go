@@ -96,7 +96,7 @@ func gitHubClaims(changes map[string]any) map[string]any {
 // for the deployment API, and must tell its own API the branch and the event.
 func TestDocumentedOrganizationClient(t *testing.T) {
 	t.Parallel()
-	page := doctest.Read(t, "docs/workloads.md")
+	page := doctest.Read(t, "docs/integrate/workloads.md")
 	s := newFederationServer(t)
 	github := s.loadExamples(t, page.BlockWith(t, "- id: orders"), page.Code(t, "GitHub Actions", 0), page.BlockWith(t, "- id: ci"))["github"]
 	origin := map[string]any{"repository_id": "456789", "ref": "refs/heads/main", "event_name": "pull_request_target"}
@@ -122,7 +122,7 @@ func TestDocumentedPrivateKeyClient(t *testing.T) {
 	}
 	otherKey, _ := newSigningKey(t)
 	testutil.WriteIn(t, filepath.Dir(s.clientsPath), "billing.pub.pem", pemtest.Public(t, registered.Public()))
-	s.loadExamples(t, doctest.Read(t, "docs/getting-tokens.md").BlockWith(t, "- id: billing"))
+	s.loadExamples(t, doctest.Read(t, "docs/integrate/getting-tokens.md").BlockWith(t, "- id: billing"))
 	requestWith := func(key jose.Signer, audience string) *httptest.ResponseRecorder {
 		workload := &identityProvider{t: t, url: "billing", signer: key}
 		return s.postAssertion("jwt-bearer", workload.workloadToken(map[string]any{"sub": "billing", "aud": audience, "iat": time.Now().Unix()}), "")
@@ -140,7 +140,7 @@ func TestDocumentedPrivateKeyClient(t *testing.T) {
 
 func TestDocumentedJWTProfileNeedsPermission(t *testing.T) {
 	t.Parallel()
-	permission := regexp.MustCompile("`(jwts: \\[(.+?)\\])`").FindStringSubmatch(doctest.Read(t, "docs/recipes/github.md").Prose())
+	permission := regexp.MustCompile("`(jwts: \\[(.+?)\\])`").FindStringSubmatch(doctest.Read(t, "docs/integrate/third-parties.md").Prose())
 	if permission == nil {
 		t.Fatal("the page does not show how to allow a profile")
 	}

@@ -135,7 +135,7 @@ func redisContainsNoToken(f *fixture) {
 	}
 }
 
-// typicalSession returns a session of the size that docs/performance.md assumes.
+// typicalSession returns a session of the size that docs/operate/sizing.md assumes.
 func (f *fixture) typicalSession() refresh.Session {
 	return refresh.Session{
 		ClientID: "webshop1", Subject: "user:" + rand.Text()[:16], Scope: "openid profile mail orders:get",
@@ -169,7 +169,7 @@ func memoryDoesNotGrow(f *fixture) {
 	f.t.Logf("a session uses %d bytes, including its share of both indexes; after %d refreshes it uses %d", before, refreshes, after)
 	const (
 		tolerance = 16  // bytes
-		limit     = 600 // bytes, from docs/performance.md
+		limit     = 600 // bytes, from docs/operate/sizing.md
 	)
 
 	if after > before+tolerance || after < before-tolerance {

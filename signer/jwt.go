@@ -13,7 +13,7 @@ import (
 )
 
 // A Profile describes a JWT with which a client authenticates to a third-party service,
-// such as GitHub. It also names the signing key. See docs/configuration.md#jwts.
+// such as GitHub. It also names the signing key. See docs/reference/signet-yaml.md#jwts.
 type Profile struct {
 	// Name identifies the profile in client requests.
 	Name string

@@ -9,7 +9,7 @@ import (
 )
 
 // A FormerIssuer is the token service that Signet replaced at the same issuer URL (see
-// docs/recipes/moving.md). Its public keys are included in the JWKS so that verifiers
+// docs/integrate/migration.md). Its public keys are included in the JWKS so that verifiers
 // continue to accept its unexpired tokens. Signet itself does not accept those tokens.
 type FormerIssuer struct {
 	Keys  []signer.Key

@@ -26,7 +26,7 @@ func (l List) CheckMetrics(metrics string) (keeperLoggedIn bool) {
 			keeperLoggedIn = value != "0" && value != "+Inf"
 			if value == "0" {
 				l.Fail("keeper", "this replica's keeper is not logged in to Vault",
-					"if its log has `vault login rejected`, follow docs/operations.md#signetvaultlogin")
+					"if its log has `vault login rejected`, follow docs/operate/alerts.md#signetvaultlogin")
 			}
 		}
 	}

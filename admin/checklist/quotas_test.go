@@ -74,7 +74,7 @@ func TestCheckQuotas(t *testing.T) {
 		"enough for a logout":     {other + shop(", session_quota: 5"), limit, "", OK, "covers its logins"},
 		"half of Redis":           {other + shop(", session_quota: 1000"), limit, "", OK, "covers its logins"},
 		"more than half of Redis": {other + shop(", session_quota: 1001"), limit, "", NotChecked, `"shop" is above 1000`},
-		"unknown limit":           {other + shop(", session_quota: 5"), 0, "", NotChecked, "docs/sessions.md#session-quotas"},
+		"unknown limit":           {other + shop(", session_quota: 5"), 0, "", NotChecked, "docs/integrate/sessions.md#session-quotas"},
 		"ZCOUNT is denied":        {shop(", session_quota: 5"), limit, "NOPERM no permissions", NotChecked, "denies ZCOUNT"},
 	} {
 		t.Run(name, func(t *testing.T) {

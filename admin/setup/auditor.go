@@ -29,7 +29,7 @@ func WithAuditor(cfg *config.Config, text []byte, now time.Time) []byte {
 
 	var w writer
 	w.line("%s", text)
-	w.line("auditor: # see docs/configuration.md#auditor")
+	w.line("auditor: # see docs/reference/signet-yaml.md#auditor")
 	w.line("  vault_log: %s", "/srv/logs/*/%Y%m%d*/vault.*")
 	w.line("  records: %s", "/srv/logs/*/%Y%m%d*/signet.*")
 	w.line("  audit_device: file")

@@ -28,7 +28,7 @@ func WriteClients(file string, client clientsfile.Entry) (secret string, err err
 	if err != nil {
 		return "", err
 	}
-	text := "# OAuth clients and their permissions; see docs/clients-reference.md. Add more with `signet client add`.\nclients:\n" + entry
+	text := "# OAuth clients and their permissions; see docs/reference/clients-yaml.md. Add more with `signet client add`.\nclients:\n" + entry
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return "", fmt.Errorf("writing the clients file: %w", err)
 	}

@@ -117,7 +117,7 @@ func LockoutAdvice(ctx context.Context, conn transit.ReadWriter, l vaultspec.Log
 }
 
 // roleStep returns the step that creates the role for id. If the role exists but is more
-// permissive than docs/vault.md specifies, the step tightens it.
+// permissive than docs/deploy/vault.md specifies, the step tightens it.
 func (p *planner) roleStep(ctx context.Context, id vaultspec.Identity) (step, error) {
 	out := step{kind: id.Login.Kind(), name: id.Login.Role(id.Policy)}
 	if configured := id.Login.RoleName; configured != "" && configured != id.Policy {

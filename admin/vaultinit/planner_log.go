@@ -63,7 +63,7 @@ func (p *planner) checkLogMove(issuerPolicy string) (formerSettings string) {
 		return ""
 	}
 	p.addProblem("this deployment's revocation log is in %s, which running replicas still use: restore vault.revocation_log; "+
-		"to move the log, follow docs/revocations.md#move-the-log, because `signet vault init --narrow-policies` stops each replica's logouts until it restarts", m[1])
+		"to move the log, follow docs/operate/revocations.md#move-the-log, because `signet vault init --narrow-policies` stops each replica's logouts until it restarts", m[1])
 	return m[2]
 }
 

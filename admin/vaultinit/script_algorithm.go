@@ -28,7 +28,7 @@ const keepsAlgorithm = `keeps_algorithm() (
     "$key_type,$key_type") exit 0 ;;
   esac
   echo "Nothing was changed: $key cannot switch to $algorithm." >&2
-  echo "See docs/key-rotation.md#change-the-signing-algorithm." >&2
+  echo "See docs/operate/keys.md#change-the-signing-algorithm." >&2
   exit 1
 )`
 

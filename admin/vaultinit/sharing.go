@@ -15,7 +15,7 @@ import (
 
 const nameInUseRemedy = "To set up a separate service, rerun this command with --name NAME. " +
 	"To add a host to that deployment, run `signet init --for replica` on one of its hosts. " +
-	"If no host is left, follow docs/recovery.md#replace-a-host"
+	"If no host is left, follow docs/operate/recovery.md#replace-a-host"
 
 // checkSharing returns an error if `signet init` would join another host's deployment. Keys and
 // policies alone do not show that, because a failed run or Terraform leaves them too.

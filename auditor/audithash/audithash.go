@@ -122,7 +122,7 @@ func Retry(ctx context.Context, responded func() bool, send func() error) error 
 	}
 }
 
-const tenantRemedies = "ask the team that runs Vault for the narrow token in docs/namespaces.md, " +
+const tenantRemedies = "ask the team that runs Vault for the narrow token in docs/deploy/shared-vault.md, " +
 	"or run `signet vault init --dedicated-mount` so that future signatures need no hashing"
 
 // explain wraps a Vault error and, where possible, adds advice on how to fix it. If the

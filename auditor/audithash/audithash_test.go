@@ -194,7 +194,7 @@ func TestRefusalNamesBothRemedies(t *testing.T) {
 			if !errors.Is(err, vaultapi.ErrPermissionDenied) {
 				t.Fatalf("got %v, want a denial", err)
 			}
-			for _, want := range []string{"team that runs Vault", "--dedicated-mount", "docs/namespaces.md"} {
+			for _, want := range []string{"team that runs Vault", "--dedicated-mount", "docs/deploy/shared-vault.md"} {
 				if !strings.Contains(err.Error(), want) {
 					t.Errorf("got %v, want %q", err, want)
 				}

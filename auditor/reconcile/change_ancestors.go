@@ -44,6 +44,6 @@ func (s *Summary) noteAncestors(all []vaultlog.Ancestor, notes *notes) {
 
 	if len(s.SilentAncestors) > 0 {
 		notes.add("Vault's audit log has no entry from " + strings.Join(s.SilentAncestors, " or ") +
-			" in this period; if entries were left out, an administrator there could have moved the keys and signed unnoticed (see docs/namespaces.md)")
+			" in this period; if entries were left out, an administrator there could have moved the keys and signed unnoticed (see docs/deploy/shared-vault.md)")
 	}
 }

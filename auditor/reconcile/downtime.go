@@ -119,7 +119,7 @@ func (r *run) evaluateDowntime() {
 	for _, gap := range gaps {
 		for _, part := range splitByDay(gap, period) {
 			r.addGap(part, period, "no replica is known to have run between "+humanize.Time(part.From)+" and "+humanize.TimeWithZone(part.To)+
-				", so both logs may have lost that time; restore the lost lines (docs/operations.md#signetreconcilefailed), or accept the gap if Signet was down")
+				", so both logs may have lost that time; restore the lost lines (docs/operate/alerts.md#signetreconcilefailed), or accept the gap if Signet was down")
 		}
 	}
 	r.evaluateSilences(gaps, period)
@@ -154,7 +154,7 @@ func (r *run) evaluateSilences(downtimes []logscan.Span, period logscan.Span) {
 			}
 			if unreported > slack {
 				r.addGap(part, period, "Vault's audit log has no entries between "+humanize.Time(part.From)+" and "+humanize.TimeWithZone(part.To)+
-					", although a replica ran; restore the lost lines (docs/operations.md#signetreconcilefailed), or accept the gap if Vault was down")
+					", although a replica ran; restore the lost lines (docs/operate/alerts.md#signetreconcilefailed), or accept the gap if Vault was down")
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 func TestManualListsMembersOfFinding(t *testing.T) {
 	t.Parallel()
-	text := doctest.Read(t, "docs/audit-reference.md").Section(t, "Members of a finding").Text
+	text := doctest.Read(t, "docs/audit/reference.md").Section(t, "Members of a finding").Text
 	for _, field := range slices.Concat(
 		reflect.VisibleFields(reflect.TypeFor[reconcile.Finding]()),
 		reflect.VisibleFields(reflect.TypeFor[vaultlog.Principal]()),

@@ -117,7 +117,7 @@ var (
 		"if you added a restriction on purpose, accept the finding; otherwise restore the roles with `signet vault init`")
 	// AuditDeviceChanged means that Vault may have logged too little or too much.
 	AuditDeviceChanged = defineKind("audit_device_changed", 0,
-		"contact the Vault administrators; activity during the change may not have been logged; if log_raw was enabled, revoke all sessions, which logs out all users (see docs/vault-reference.md#secrets-in-the-audit-log)")
+		"contact the Vault administrators; activity during the change may not have been logged; if log_raw was enabled, revoke all sessions, which logs out all users (see docs/operate/vault.md#secrets-in-the-audit-log)")
 	// MountChanged is a change to a mount or plugin that Signet uses.
 	MountChanged = defineKind("mount_changed", 0,
 		"run `signet vault check`, and check the keys with `signet keys list`")

@@ -115,7 +115,7 @@ func (h *heads) require(r *signRequest) {
 			Log:       r.String(),
 			RequestID: id,
 			Description: "Vault logged batches without a head (record hash), so their records may have been edited; " +
-				"have proxies pass and Vault log the X-Correlation-Id header (docs/vault.md#make-vault-log-heads)",
+				"have proxies pass and Vault log the X-Correlation-Id header (docs/deploy/vault.md#make-vault-log-heads)",
 		}
 		h.absentOn[id] = f
 	}

@@ -123,7 +123,7 @@ func (r *Row) add(f *Finding) {
 }
 
 const restoreFirst = "All findings about this host fall where its records are missing, so first restore them " +
-	"(docs/operations.md#signetreconcilefailed). An intruder who stops the shipper looks the same, so if any finding remains, run:"
+	"(docs/operate/alerts.md#signetreconcilefailed). An intruder who stops the shipper looks the same, so if any finding remains, run:"
 
 // RevokeAdvice returns the distinct revocation commands from those rows that have the given kind.
 // If missing records could explain every finding behind a command, a line before it says so.

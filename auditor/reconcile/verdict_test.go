@@ -26,7 +26,7 @@ import (
 const quickCases = 150
 
 // An exception is a case in which a property does not hold. Its value is part of a row in
-// docs/audit-guarantees.md or docs/audit-reference.md.
+// docs/audit/guarantees.md or docs/audit/reference.md.
 type exception string
 
 const (
@@ -44,8 +44,8 @@ const (
 )
 
 func TestExceptionsAreDocumented(t *testing.T) {
-	manual := string(testutil.ReadFile(t, "../../docs/audit-guarantees.md")) +
-		string(testutil.ReadFile(t, "../../docs/audit-reference.md"))
+	manual := string(testutil.ReadFile(t, "../../docs/audit/guarantees.md")) +
+		string(testutil.ReadFile(t, "../../docs/audit/reference.md"))
 	all := regexp.MustCompile(`(?m)^\t\w+ +exception = "(.+)"$`).FindAllSubmatch(testutil.ReadFile(t, "verdict_test.go"), -1)
 	if len(all) == 0 {
 		t.Fatal("found no exceptions in this file")

@@ -211,7 +211,7 @@ func (c *Check) checkActivity(a activity) (err error) {
 	}
 	for _, problem := range []error{
 		problemOf(silent, "Vault signs for %s, but no records of those signatures arrive: if the host is yours, start its shipper; otherwise treat this as an incident"),
-		problemOf(headless, "Vault's log has no head for the signatures of %s: have proxies pass and Vault log the X-Correlation-Id header (docs/vault.md#make-vault-log-heads)"),
+		problemOf(headless, "Vault's log has no head for the signatures of %s: have proxies pass and Vault log the X-Correlation-Id header (docs/deploy/vault.md#make-vault-log-heads)"),
 		problemOf(unknown, "the records use %s, which this signet.yaml lacks: copy each new entry of rings or jwts from a replica's signet.yaml"),
 		problemOf(unlisted, "records arrive from %s, which auditor.replicas does not list: if the replica is yours, add it"),
 		problemOf(absent, "auditor.replicas lists %s, from which today's files have no records: check the name, the replica and its shipper"),

@@ -63,7 +63,7 @@ func TestOtherSignerLeadsToIncident(t *testing.T) {
 			notes := fmt.Sprint(f.mustRun(token).Notes)
 
 			t.Log(notes)
-			expect.Equal(t, "links the procedure", strings.Contains(notes, "incidents.md#stolen-vault-credentials"), incident)
+			expect.Equal(t, "links the procedure", strings.Contains(notes, "incidents/vault-credentials.md"), incident)
 			expect.Equal(t, "asks for records", strings.Contains(notes, "provide the records"), !incident)
 		})
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestVariablesAreDocumented(t *testing.T) {
 	t.Parallel()
-	section := doctest.Read(t, "docs/configuration.md").Section(t, "Environment variables").Text
+	section := doctest.Read(t, "docs/reference/signet-yaml.md").Section(t, "Environment variables").Text
 	documented := regexp.MustCompile(`SIGNET_DEV_\w+`).FindAllString(section, -1)
 	var read []string
 	for _, v := range variables {

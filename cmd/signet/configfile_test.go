@@ -45,7 +45,7 @@ func TestFindsInstalledConfig(t *testing.T) {
 		"mutating command": {
 			dir: emptyDir, args: "vault secret-id unwrap",
 			want: "note: no signet.yaml in the current directory; using /etc/signet/signet.yaml\n" +
-				"signet: usage error: vault.auth in /etc/signet/signet.yaml uses the token auth method, which has no SecretIDs; to revoke its Vault tokens, see docs/incidents-vault-credentials.md#other-auth-methods\n",
+				"signet: usage error: vault.auth in /etc/signet/signet.yaml uses the token auth method, which has no SecretIDs; to revoke its Vault tokens, see docs/incidents/vault-credentials.md#other-auth-methods\n",
 		},
 		"mutating multi-site command": {
 			dir: emptyDir, args: "sessions revoke --yes --sid x",

@@ -3,7 +3,7 @@
 # volumes, sidecars and postStart.
 #
 # Use them only if Vault has a second audit device, and you rotate the file by renaming it.
-# Adjust AUDIT_FILE and the mount named audit. See docs/nightly-audit-kubernetes.md.
+# Adjust AUDIT_FILE and the mount named audit. See docs/audit/kubernetes.md.
 server:
   annotations: # keep Vault's cloud identity, which may unseal it, out of the sidecar
     eks.amazonaws.com/skip-containers: fluent-bit

@@ -2,7 +2,7 @@
 # Merge them into your values by hand: Helm replaces lists, so a second -f would remove your own
 # volumes, sidecars and postStart.
 #
-# Follow the order in docs/nightly-audit-kubernetes.md, because another order can stop Vault:
+# Follow the order in docs/audit/kubernetes.md, because another order can stop Vault:
 # first the volume on EVERY pod, then a second audit device elsewhere, and only then this file's device.
 # Archive whatever /vault/audit already holds before you mount a volume over it.
 # For OpenBao, set program=bao, and replace every /vault/audit with /openbao/audit.

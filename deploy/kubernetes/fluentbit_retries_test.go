@@ -14,7 +14,7 @@ func TestShippersRetryWithinDescriptorLimit(t *testing.T) {
 		maxOpen    = 128   // chunks, each with a file and a connection
 
 		limit, otherFiles = 1024, 150
-		outage, pods      = 22 * 3600, 2 // from docs/log-shipping.md
+		outage, pods      = 22 * 3600, 2 // from docs/audit/shipping.md
 	)
 	all := exampleObjects(t)
 	for _, name := range []string{"ship-signet", "ship-vault"} {

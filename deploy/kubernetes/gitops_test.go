@@ -69,7 +69,7 @@ func TestIngressPaths(t *testing.T) {
 		"default":                      {"{}", []string{"/"}},
 		"values of an earlier release": {"ingress: {paths: null}", []string{"/"}},
 		"shared host": {
-			doctest.Read(t, "docs/kubernetes-reference.md").BlockWith(t, "paths:"),
+			doctest.Read(t, "docs/reference/helm.md").BlockWith(t, "paths:"),
 			[]string{"/tokens", "/.well-known/oauth-authorization-server/tokens"},
 		},
 	} {

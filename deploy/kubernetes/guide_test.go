@@ -12,14 +12,14 @@ import (
 
 // TestGuideValuesAddUp renders the values that a tenant has at the end of the Kubernetes guide.
 func TestGuideValuesAddUp(t *testing.T) {
-	guide := doctest.Read(t, "docs/kubernetes.md")
+	guide := doctest.Read(t, "docs/deploy/kubernetes.md")
 	var values map[string]any
 	for _, block := range []string{
 		guide.Code(t, "Install the Helm chart", 0),
 		guide.BlockWith(t, "\ningress:"),
 		guide.BlockWith(t, "username:"),
 		guide.BlockWith(t, "\nserviceMonitor:"),
-		doctest.Read(t, "docs/namespaces.md").Code(t, "On Kubernetes", 0),
+		doctest.Read(t, "docs/deploy/shared-vault.md").Code(t, "On Kubernetes", 0),
 	} {
 		values = loader.MergeMaps(values, parseYAML[map[string]any](t, block))
 	}

@@ -23,9 +23,9 @@ const requiredConfig = `config:
   redis: {addresses: ["redis.example.com:6379"]}
 `
 
-// TestMutualTLSExample renders the example in docs/kubernetes-reference.md.
+// TestMutualTLSExample renders the example in docs/reference/helm.md.
 func TestMutualTLSExample(t *testing.T) {
-	values := doctest.Read(t, "docs/kubernetes-reference.md").Code(t, "Mutual TLS", 0)
+	values := doctest.Read(t, "docs/reference/helm.md").Code(t, "Mutual TLS", 0)
 	all := renderObjects(t, "minimal", strings.Replace(values, "config:\n", requiredConfig, 1))
 	replicas, keeper := find[*apps.Deployment](t, all, "signet"), find[*apps.Deployment](t, all, "signet-keeper")
 	checkPod(t, all, replicas, []string{"signet-mtls", "workload-ca"})

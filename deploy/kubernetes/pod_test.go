@@ -102,12 +102,12 @@ func sortLists(pod *core.PodSpec) {
 	}
 }
 
-// TestServiceAccounts renders the example in docs/kubernetes.md in which clients
+// TestServiceAccounts renders the example in docs/deploy/kubernetes.md in which clients
 // authenticate with service account tokens. Replicas fetch the cluster's JWKS from the API
 // server, so they need a token and the API server's CA certificate. The keeper must not
 // mount either of them.
 func TestServiceAccounts(t *testing.T) {
-	all := renderObjects(t, "minimal", doctest.Read(t, "docs/kubernetes.md").BlockWith(t, "\nclients:\n  issuers:\n"))
+	all := renderObjects(t, "minimal", doctest.Read(t, "docs/deploy/kubernetes.md").BlockWith(t, "\nclients:\n  issuers:\n"))
 	replicas := find[*apps.Deployment](t, all, "signet")
 	keeper := find[*apps.Deployment](t, all, "signet-keeper")
 	checkPod(t, all, keeper, nil) // fails on any extra volume

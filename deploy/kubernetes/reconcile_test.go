@@ -170,6 +170,6 @@ func TestJobThatCannotRunIsRejected(t *testing.T) {
 }
 
 func TestJobForPathsWithoutDates(t *testing.T) {
-	_, pod := renderJob(t, doctest.Read(t, "docs/log-shipping.md").BlockWith(t, "\nreconcile:"))
+	_, pod := renderJob(t, doctest.Read(t, "docs/audit/shipping.md").BlockWith(t, "\nreconcile:"))
 	mountAt(t, pod, "/logs")
 }

@@ -6,6 +6,6 @@ for path in "$@"; do
 	/*) continue ;;
 	*) problem='is not absolute' ;;
 	esac
-	echo "make install: the path '$path' $problem; see PREFIX, SYSCONFDIR and DESTDIR in docs/packaging.md#install-without-a-package" >&2
+	echo "make install: the path '$path' $problem; see PREFIX, SYSCONFDIR and DESTDIR in docs/deploy/packaging.md#install-without-a-package" >&2
 	exit 2
 done

@@ -31,7 +31,7 @@ gpgconf --kill all
 GO=go VERSION=1.2.3 ARCH=amd64 SOURCE_DATE_EPOCH=1700000000 SIGNING_KEY=secret.asc deploy/package/build.sh`
 
 // TestSigning verifies the signatures embedded in the RPM and Debian packages, and runs the
-// verification commands in docs/packaging.md. Every check must fail once the packages have
+// verification commands in docs/deploy/packaging.md. Every check must fail once the packages have
 // been tampered with.
 func TestSigning(t *testing.T) {
 	t.Parallel()
@@ -45,7 +45,7 @@ func TestSigning(t *testing.T) {
 	// `make package` writes this file after compiling the tools that build.sh needs.
 	_, err = os.Stat(root + "/dist/SHA256SUMS")
 	realtest.Need(t, err == nil, "the tools compiled by `make package`")
-	documentedCommands := doctest.Read(t, "docs/packaging.md").BlockWith(t, "\ngpg --import public.asc\n")
+	documentedCommands := doctest.Read(t, "docs/deploy/packaging.md").BlockWith(t, "\ngpg --import public.asc\n")
 
 	dir := t.TempDir()
 	run := func(script string) error {

@@ -5,7 +5,7 @@
 #	sudo -E sh save.sh -h redis.example.com --user admin
 #
 # Do not run it if Redis's command line has --include or --user, which it cannot see.
-# See docs/redis.md#save-a-change.
+# See docs/deploy/redis.md#save-a-change.
 
 fail() {
 	echo 'NOT SAVED'

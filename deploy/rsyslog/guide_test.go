@@ -12,7 +12,7 @@ import (
 // replica and one Vault node. Each side of a pipe counts, and so does a Vault command in the prose.
 func TestGuideTakesTenCommands(t *testing.T) {
 	t.Parallel()
-	guide := doctest.Read(t, "docs/nightly-audit.md")
+	guide := doctest.Read(t, "docs/audit/hosts.md")
 	guide.Text = strings.Replace(guide.Text, guide.Section(t, "If you are a tenant").Text, "", 1)
 	guide.Text = regexp.MustCompile("(?s)^.*?systemctl enable --now.*?```\n").FindString(guide.Text)
 

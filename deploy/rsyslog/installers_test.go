@@ -27,7 +27,7 @@ func prepareHost(t *testing.T) (dir string) {
 	write(t, dir, "bin/apt-get", aptGet)
 	write(t, dir, "bin/rsyslogd", "#!/bin/sh\n"+`[ -z "${INVALID:-}" ]`)
 	write(t, dir, "bin/systemctl", "#!/bin/sh\ntouch restarted")
-	prepare := doctest.Read(t, "docs/nightly-audit.md").BlockWith(t, "prepare.sh", "/usr/share/doc/signet/deploy/rsyslog", `"$EXAMPLE"`)
+	prepare := doctest.Read(t, "docs/audit/hosts.md").BlockWith(t, "prepare.sh", "/usr/share/doc/signet/deploy/rsyslog", `"$EXAMPLE"`)
 	if out, ok := shell(t, dir, prepare+`chmod +x bin/*; sed -i -E '/^(install|\[ -s) /s| /etc/| etc/|' *.sh`); !ok {
 		t.Fatal(out)
 	}
@@ -51,7 +51,7 @@ sh collector.sh; grep -x 'keep_days=400 # a year' etc/cron.hourly/signet-archive
 		"a truncated copy does nothing":           `if head -n -2 vault.sh | sh; then exit 1; fi; test ! -e etc; test ! -e lists`,
 		"a rejected configuration is not started": `if INVALID=1 sh vault.sh; then exit 1; fi; test ! -e restarted`,
 		"the guide adds a host from a tar file": `mkdir etc; touch lists; ssh() { shift 2; "$@"; }
-` + doctest.Read(t, "docs/nightly-audit.md").BlockWith(t, "< signet.tar", "/etc", "etc", "rsyslog-relp", "rsyslog-relp </dev/null") + `
+` + doctest.Read(t, "docs/audit/hosts.md").BlockWith(t, "< signet.tar", "/etc", "etc", "rsyslog-relp", "rsyslog-relp </dev/null") + `
 test -s etc/rsyslog.d/audit-signet.key; test -e restarted`,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -42,6 +42,6 @@ Rotate the key (the new version is published immediately and starts signing afte
   bin/signet keys rotate --config "$SIGNET_CONFIG" --ring "$SIGNET_RING" --yes
 
 The 10-second delay is for demos only: JWT libraries cache the JWKS for up to 15 minutes and reject tokens signed with the new key until they refresh their cache.
-For a tour of users, sessions, revocation and auditing, see docs/tour.md
+For a tour of users, sessions, revocation and auditing, see docs/tutorial.md
 
 Ctrl-C stops everything.`

@@ -9,13 +9,13 @@ func ringName(algorithm string) string { return "signet-" + strings.ToLower(algo
 
 // These settings shorten the key lifecycle so that users can watch a rotation. They still
 // satisfy the constraints that Signet enforces in production
-// (docs/configuration.md#constraints-between-settings):
+// (docs/reference/signet-yaml.md#constraints-between-settings):
 //
 //	publish_delay   10s >= jwks_max_age (3s) + stale_if_error (3s) + refresh_interval (1s) + 2 * clock_skew (1s) = 9s
 //	rotation_period  4h >  publish_delay (10s) + max_ttl (5m)
 //	retire_margin   10s >= 2 * clock_skew (1s) + refresh_interval (1s) + the request deadline (3s) = 6s
 //
-// JWT libraries cache the JWKS for longer than this publish_delay (docs/verifying.md), so
+// JWT libraries cache the JWKS for longer than this publish_delay (docs/integrate/verifying.md), so
 // Signet logs a warning at startup.
 const (
 	ringTimings = "publish_delay: 10s, max_ttl: 5m, rotation_period: 4h, retire_margin: 10s"

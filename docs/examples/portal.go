@@ -1,6 +1,6 @@
 //go:build ignore
 
-// Package example starts a session for a federated user. See docs/users.md#3-start-a-session.
+// Package example starts a session for a federated user. See docs/integrate/identity-providers.md#3-start-a-session.
 package example
 
 import (

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Signs a token with Signet's ES256 key in Vault, without Signet; see docs/recipes/moving.md. Set KID
+# Signs a token with Signet's ES256 key in Vault, without Signet; see docs/integrate/migration.md. Set KID
 # and VERSION to the values that `signet keys list` shows for the active key version. For an RS256
 # key, change alg and add signature_algorithm=pkcs1v15. If your APIs check typ, change it to at+jwt.
 set -eu

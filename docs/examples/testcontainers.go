@@ -13,7 +13,7 @@ import (
 )
 
 // startSignet runs signet-dev until the test ends, and returns its issuer URL. Copy it into
-// your tests, and fill in your image. See docs/testing.md.
+// your tests, and fill in your image. See docs/integrate/signet-dev.md.
 func startSignet(t *testing.T) (issuer string) {
 	t.Helper()
 	free, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")

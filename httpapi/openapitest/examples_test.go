@@ -9,7 +9,7 @@ import (
 	"signet/testutil/doctest"
 )
 
-// Every error code listed in docs/api.md must have an example in docs/openapi.yaml.
+// Every error code listed in docs/reference/api.md must have an example in docs/openapi.yaml.
 func TestEveryCodeHasAnExample(t *testing.T) {
 	t.Parallel()
 	doc, err := openapitest.Spec()
@@ -25,7 +25,7 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 		// The name of an error example ends with the error code.
 		hasExample[ex.Name[strings.LastIndex(ex.Name, " ")+1:]] = true
 	}
-	table := doctest.Read(t, "docs/api.md").Section(t, "Errors").Text
+	table := doctest.Read(t, "docs/reference/api.md").Section(t, "Errors").Text
 
 	codes := 0
 	for _, row := range regexp.MustCompile("(?m)^\\|( `[a-z_]+`,?)+ \\|").FindAllString(table, -1) {
@@ -38,6 +38,6 @@ func TestEveryCodeHasAnExample(t *testing.T) {
 	}
 
 	if codes == 0 {
-		t.Error("found no error codes in docs/api.md")
+		t.Error("found no error codes in docs/reference/api.md")
 	}
 }

@@ -36,7 +36,7 @@ func (u *upgradeTest) logWarnings() {
 	}
 }
 
-// enableAudit adds the values from docs/log-shipping.md. A test cluster may have no shared storage,
+// enableAudit adds the values from docs/audit/shipping.md. A test cluster may have no shared storage,
 // so an init container receives the logs on its standard input.
 func (u *upgradeTest) enableAudit() {
 	u.t.Helper()
@@ -47,7 +47,7 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 `)
 	u.run("kubectl -n signet create -f results.yaml")
 	u.setValues("config: {auditor: {vault: {auth: {method: kubernetes, role: signet-auditor}}}}")
-	u.setValues(doctest.Read(u.t, "docs/log-shipping.md").BlockWith(u.t, "\nreconcile:",
+	u.setValues(doctest.Read(u.t, "docs/audit/shipping.md").BlockWith(u.t, "\nreconcile:",
 		"persistentVolumeClaim: {claimName: audit-logs, readOnly: true}", "emptyDir: {}",
 		"flags: [", "flags: [--all, --accept=/logs/accepted, "))
 	u.setValues(`
@@ -130,7 +130,7 @@ func (u *upgradeTest) auditStalledRollout() {
 	if ids == nil {
 		u.t.Fatalf("got no IDs to accept:\n%s", output)
 	}
-	u.run(doctest.Read(u.t, "docs/operations.md").Code(u.t, "SignetReconcileFailed", 0, "JOB", "stalled"))
+	u.run(doctest.Read(u.t, "docs/operate/alerts.md").Code(u.t, "SignetReconcileFailed", 0, "JOB", "stalled"))
 	u.write("logs/accepted", strings.Join(strings.Fields(ids[1]), "\n"))
 	if code, output := u.audit("accepted"); code != "0" {
 		u.t.Fatalf("after accepting the finding: got exit code %s, want 0:\n%s", code, output)

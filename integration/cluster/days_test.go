@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	auditGuide = "docs/nightly-audit-kubernetes.md"
+	auditGuide = "docs/audit/kubernetes.md"
 	printCode  = ` || { echo "exit code $?"; false; }`
 )
 

@@ -1,6 +1,6 @@
 //go:build cluster
 
-// Package cluster runs docs/kubernetes.md, and the job of docs/nightly-audit-kubernetes.md, against
+// Package cluster runs docs/deploy/kubernetes.md, and the job of docs/audit/kubernetes.md, against
 // a real Kubernetes cluster, with the helm and kubectl programs. It needs Helm 4, Docker, curl and
 // the full Git history, and a cluster with a default StorageClass. With kind:
 //

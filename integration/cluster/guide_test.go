@@ -9,7 +9,7 @@ import (
 	"signet/testutil/doctest"
 )
 
-// testGuide follows docs/kubernetes.md from the installation to a pod with a token.
+// testGuide follows docs/deploy/kubernetes.md from the installation to a pod with a token.
 func testGuide(s *site) {
 	s.install()
 	s.requestFirstToken()
@@ -29,7 +29,7 @@ func (s *site) vaultChecks() (replica, keeper string) {
 func (s *site) install() {
 	s.step("install under the restricted Pod Security level")
 	s.run("kubectl -n signet create configmap trust-bundle --from-file=bundle.pem=tls.crt")
-	s.setValues(doctest.Read(s.t, "docs/kubernetes-reference.md").Code(s.t, "CA bundles in a ConfigMap", 0))
+	s.setValues(doctest.Read(s.t, "docs/reference/helm.md").Code(s.t, "CA bundles in a ConfigMap", 0))
 	// `signet check` connects to the issuer, whose name must not lead out of the cluster.
 	s.setValues(`pod: {hostAliases: [{ip: "` + s.serviceIP("servers", "ingress") + `", hostnames: [tokens.example.com]}]}`)
 	s.run(s.guide.BlockWith(s.t, "helm install"))

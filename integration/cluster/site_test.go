@@ -36,7 +36,7 @@ type site struct {
 const replicas = " -l app.kubernetes.io/component=serve "
 
 func newSite(t *testing.T, env []string) *site {
-	s := &site{shell: newShell(t, env), guide: doctest.Read(t, "docs/kubernetes.md"), values: map[string]any{}, started: time.Now()}
+	s := &site{shell: newShell(t, env), guide: doctest.Read(t, "docs/deploy/kubernetes.md"), values: map[string]any{}, started: time.Now()}
 	name := "signet-test-" + strings.ToLower(rand.Text()[:6])
 	s.replacer = strings.NewReplacer(
 		"-n signet ", "-n "+name+" ", "--namespace signet", "--namespace "+name, "bound-to signet/", "bound-to "+name+"/",

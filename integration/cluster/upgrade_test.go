@@ -112,7 +112,7 @@ func (u *upgradeTest) caKeyMounted() bool {
 }
 
 func (u *upgradeTest) upgrade() {
-	u.run(doctest.Read(u.t, "docs/upgrading.md").BlockWith(u.t, "helm upgrade"))
+	u.run(doctest.Read(u.t, "docs/operate/upgrade.md").BlockWith(u.t, "helm upgrade"))
 	u.awaitVersion(testutil.Version(u.t))
 	if u.caKeyMounted() {
 		u.t.Error("the replicas can read the CA's private key")
@@ -148,7 +148,7 @@ func (u *upgradeTest) rejectBadUpgrades() {
 
 func (u *upgradeTest) rollBackTo(revision string) {
 	u.t.Helper()
-	u.run(doctest.Read(u.t, "docs/upgrading.md").BlockWith(u.t, "helm rollback", "REVISION", revision))
+	u.run(doctest.Read(u.t, "docs/operate/upgrade.md").BlockWith(u.t, "helm rollback", "REVISION", revision))
 }
 
 // rollBack runs while the Job of the last rejected upgrade still exists.

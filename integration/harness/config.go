@@ -13,7 +13,7 @@ import (
 
 // KeyTimes holds the timing settings for a Stack's signing keys. The fields are named after
 // the corresponding settings in signet.yaml. For the minimum values, see
-// docs/configuration.md#constraints-between-settings.
+// docs/reference/signet-yaml.md#constraints-between-settings.
 type KeyTimes struct {
 	// Per-ring settings.
 	PublishDelay, MaxTTL, RotationPeriod, RetireMargin time.Duration

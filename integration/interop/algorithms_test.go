@@ -147,7 +147,7 @@ func verifyGolangJWT(t *testing.T, token, algorithm string, key jose.JSONWebKey)
 // pythonVerifier is a script that verifies a token with PyJWT. Like verifyGolangJWT, it
 // uses a clock that is one second behind. It disables the iat check, because PyJWT rejects
 // an iat in the future and Signet does not backdate iat. Allowing leeway, as
-// docs/verifying.md recommends, would hide a failure to backdate nbf.
+// docs/integrate/verifying.md recommends, would hide a failure to backdate nbf.
 const pythonVerifier = `
 import datetime, json, sys, jwt
 class SkewedDatetime(datetime.datetime):

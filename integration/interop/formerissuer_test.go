@@ -18,7 +18,7 @@ import (
 	"signet/integration/harness"
 )
 
-// Keycloak's paths, and the names that docs/recipes/moving.md uses.
+// Keycloak's paths, and the names that docs/integrate/migration.md uses.
 const (
 	realmPath      = "/realms/acme"
 	certsPath      = "/protocol/openid-connect/certs"

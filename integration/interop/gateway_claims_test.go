@@ -22,7 +22,7 @@ const (
 )
 
 // claimGateways holds the examples that have routes, with the changes in claimsSection and in
-// docs/recipes/dpop.md.
+// docs/integrate/dpop.md.
 var claimGateways = map[string]gatewayStarter{
 	"nginx": func(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 		t.Helper()
@@ -50,7 +50,7 @@ func nginxClaimEdits(t *testing.T) []string {
 	t.Helper()
 	return append(nginxDPoPEdits(t, ordersURL),
 		publicURL+";", publicURL+claimsQuery+";",
-		nginxLocation, nginxLocation+readPage(t, "recipes/gateways.md", "").gatewayFile(t, "nginx-claims.conf"))
+		nginxLocation, nginxLocation+readPage(t, "integrate/gateways.md", "").gatewayFile(t, "nginx-claims.conf"))
 }
 
 // A claimsToken is an access token, with the headers that the API must receive for it.
@@ -108,7 +108,7 @@ func TestGatewaysPassClaims(t *testing.T) {
 	largest, largestBound := largestToken(t, issueAs(bearerClient)), largestToken(t, issueAs(dpopClient))
 	withNulls := issue(map[string]any{"email": nil, "groups": nil, "tenant_id": nil})
 
-	p := readPage(t, "recipes/gateways.md", "")
+	p := readPage(t, "integrate/gateways.md", "")
 	if !strings.Contains(p.Section(t, claimsSection).Prose(), "`"+claimsQuery+"`") {
 		t.Fatalf("%q does not show %s", claimsSection, claimsQuery)
 	}

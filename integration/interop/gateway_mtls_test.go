@@ -32,7 +32,7 @@ type tlsGateway struct {
 const certificateParameter = "&certificate=header"
 
 // TestGatewaysCheckCertificateBinding configures each gateway as described in
-// docs/recipes/gateways.md. A certificate-bound token must reach the API only if the client
+// docs/integrate/gateways.md. A certificate-bound token must reach the API only if the client
 // presents the matching certificate, on every route, and weak cipher suites must be rejected.
 func TestGatewaysCheckCertificateBinding(t *testing.T) {
 	t.Parallel()
@@ -116,7 +116,7 @@ func TestPythonExampleChecksCertificateBinding(t *testing.T) {
 	python := manual.NeedPyJWT(t)
 	s := harness.NewMTLSStack(t)
 	bound, other := s.CA.Issue(t, harness.SPIFFEID("billing")), s.CA.Issue(t, harness.SPIFFEID("billing"))
-	program := readPage(t, "verifying.md", s.Signet(0).URL).verifierFile(t, "verifier.py", billingAudience, "https://api.example.com") + `
+	program := readPage(t, "integrate/verifying.md", s.Signet(0).URL).verifierFile(t, "verifier.py", billingAudience, "https://api.example.com") + `
 import sys
 for certificate in bytes.fromhex(sys.argv[2]), bytes.fromhex(sys.argv[3]), None:
     try:
@@ -135,7 +135,7 @@ for certificate in bytes.fromhex(sys.argv[2]), bytes.fromhex(sys.argv[3]), None:
 func newTLSGateway(t *testing.T, s *harness.MTLSStack, api *recordingAPI) (*tlsGateway, *x509.CertPool) {
 	t.Helper()
 	signet := strings.TrimPrefix(s.Signet(0).URL, "http://")
-	g := &tlsGateway{page: readPage(t, "recipes/gateways.md", s.Signet(0).URL), dir: t.TempDir()}
+	g := &tlsGateway{page: readPage(t, "integrate/gateways.md", s.Signet(0).URL), dir: t.TempDir()}
 	g.gatewayAddresses = gatewayAddresses{
 		listen:  harness.FreeAddr(t),
 		signets: [2]string{signet, signet}, api: api.Listener.Addr().String(),

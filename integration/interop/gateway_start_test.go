@@ -103,7 +103,7 @@ func runNginx(t *testing.T, lines string) *harness.Child {
 func startNginxWithCache(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 	t.Helper()
 	const section, upstream, internal = "Caching responses in nginx", "upstream signet {\n", "        internal;\n"
-	page := readPage(t, "recipes/gateways.md", "")
+	page := readPage(t, "integrate/gateways.md", "")
 	return startNginx(t, addresses, append([]string{
 		upstream, page.Code(t, section, 0, "/var/cache/nginx/signet", t.TempDir()) + upstream,
 		internal, internal + page.Code(t, section, 1),
@@ -131,7 +131,7 @@ func startHAProxyWithLua(t *testing.T, addresses gatewayAddresses, luaEdits []st
 	dir := t.TempDir()
 	// Concurrent tests share the abstract socket namespace, so the name must be unique.
 	socket := "abns@" + addresses.listen
-	lua := readPage(t, "recipes/gateways.md", "").gatewayFile(t, "haproxy.lua", append([]string{"abns@signet", socket}, luaEdits...)...)
+	lua := readPage(t, "integrate/gateways.md", "").gatewayFile(t, "haproxy.lua", append([]string{"abns@signet", socket}, luaEdits...)...)
 	testutil.WriteIn(t, dir, "haproxy.lua", lua)
 	config := haproxyDefaults + editExample(t, haproxyExample, addresses,
 		[]string{"/etc/haproxy", dir, "abns@signet", socket, "bind :8080", "bind " + addresses.listen}, edits) +
@@ -191,7 +191,7 @@ func startApacheOpenIDC(t *testing.T, addresses gatewayAddresses, edits ...strin
 	}
 	addresses = addresses.withTLS(t, "localhost")
 
-	page := readPage(t, "recipes/gateways.md", localhostURL(addresses.signets[0]))
+	page := readPage(t, "integrate/gateways.md", localhostURL(addresses.signets[0]))
 	settings := "OIDCCABundlePath " + addresses.caFile + "\n"
 	return page.runApache(t, addresses, []string{"authz_user", "auth_openidc"}, settings, "apache-introspection.conf",
 		append([]string{"api-gateway", addresses.client.ID, "SECRET", addresses.client.Secret}, edits...))

@@ -88,7 +88,7 @@ func TestGatewaysUseTLSToSignet(t *testing.T) {
 
 	for _, replica := range replicas {
 		t.Run("haproxy-keys.py with "+replica.name, func(t *testing.T) {
-			page := readPage(t, "recipes/gateways.md", localhostURL(replica.address))
+			page := readPage(t, "integrate/gateways.md", localhostURL(replica.address))
 			script := page.gatewayFile(t, "haproxy-keys.py", "/etc/haproxy/signet", t.TempDir())
 
 			out, err := exec.CommandContext(t.Context(), "env", "SSL_CERT_FILE="+caFile, manual.NeedPyJWT(t), "-c", script).CombinedOutput()
@@ -121,7 +121,7 @@ func TestLocalApacheRejectsUntrustedJWKS(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			addresses := gatewayAddresses{listen: harness.FreeAddr(t), api: startAPI(t)}
-			apache := readPage(t, "recipes/gateways.md", issuer.URL).startLocalApache(t, addresses, slices.Concat(untrusted, c.edits)...)
+			apache := readPage(t, "integrate/gateways.md", issuer.URL).startLocalApache(t, addresses, slices.Concat(untrusted, c.edits)...)
 			waitForGateway(t, addresses.listen)
 
 			if got := statusWithToken(t, addresses.listen, issuer.token(t)); got != c.want {
@@ -152,7 +152,7 @@ func TestProxiesVerifySignet(t *testing.T) {
 		},
 		"haproxy-migration.cfg": func(t *testing.T, listen, signet string) string {
 			t.Helper()
-			runHAProxy(t, haproxyDefaults+readPage(t, "recipes/moving.md", "").gatewayFile(t, "haproxy-migration.cfg",
+			runHAProxy(t, haproxyDefaults+readPage(t, "integrate/migration.md", "").gatewayFile(t, "haproxy-migration.cfg",
 				append(migrationUpstreams(t, startAPI(t), signet, caFile), migrationBind, listen)...))
 			return realmPath + certsPath
 		},

@@ -59,7 +59,7 @@ func TestGatewaysPassOrdinaryTraffic(t *testing.T) {
 		return stack.Signet(0).PostJSON(t, "/v1/tokens", client, request).Want(t, http.StatusOK).String(t, "access_token")
 	}
 
-	page := readPage(t, "recipes/gateways.md", stack.Signet(0).URL)
+	page := readPage(t, "integrate/gateways.md", stack.Signet(0).URL)
 	starters := map[string]gatewayStarter{"Apache": startApacheOpenIDC, "local HAProxy": page.startLocalHAProxy, "local Apache": page.startLocalApache}
 	maps.Copy(starters, claimGateways)
 	allowUploads, forOrders := []string{nginxLocation, nginxLocation + "client_max_body_size 10m;\n"}, []string{billingAudience, ordersAudience}
@@ -155,9 +155,9 @@ func TestHAProxyDropsLastKey(t *testing.T) {
 		jwksServer string
 		want       int
 	}{{signet.URL, http.StatusOK}, {empty.URL, http.StatusUnauthorized}} {
-		readPage(t, "recipes/gateways.md", step.jwksServer).writeHAProxyKeys(t, dir)
+		readPage(t, "integrate/gateways.md", step.jwksServer).writeHAProxyKeys(t, dir)
 		addresses := gatewayAddresses{listen: harness.FreeAddr(t), api: startAPI(t)}
-		readPage(t, "recipes/gateways.md", signet.URL).startHAProxyWithKeys(t, addresses, dir)
+		readPage(t, "integrate/gateways.md", signet.URL).startHAProxyWithKeys(t, addresses, dir)
 		waitForGateway(t, addresses.listen)
 		if got := statusWithToken(t, addresses.listen, token); got != step.want {
 			t.Errorf("with the keys from %s: got status %d, want %d", step.jwksServer, got, step.want)

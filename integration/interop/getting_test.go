@@ -18,7 +18,7 @@ import (
 	"signet/testutil"
 )
 
-// TestGettingTokens runs the example programs in docs/getting-tokens.md, changing only the
+// TestGettingTokens runs the example programs in docs/integrate/getting-tokens.md, changing only the
 // addresses.
 func TestGettingTokens(t *testing.T) {
 	t.Parallel()
@@ -30,7 +30,7 @@ func TestGettingTokens(t *testing.T) {
 		Clients: fmt.Sprintf("  - {id: orders, secrets: [%q], grants: [client_credentials], audiences: [%q], ttl: 12s}\n", orders.Hash, billingAudience),
 	})
 	api := newCountingAPI(t, stack.Signet(0))
-	page := readPage(t, "getting-tokens.md", stack.Signet(0).URL)
+	page := readPage(t, "integrate/getting-tokens.md", stack.Signet(0).URL)
 	// Disable curl's retries so that the test sees each failure immediately.
 	shellCode := page.Code(t, "Client secret", 1, billingAudience+"/invoices", api.URL+"/shell", "--retry 5", "--retry 0")
 	callers := []example{

@@ -89,10 +89,10 @@ func (r hostRewriter) RoundTrip(req *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(clone)
 }
 
-// TestPortal runs the example from docs/users.md, in which the users of a web portal log in
+// TestPortal runs the example from docs/integrate/identity-providers.md, in which the users of a web portal log in
 // with Okta.
 func TestPortal(t *testing.T) {
-	page := doctest.Read(t, "docs/users.md")
+	page := doctest.Read(t, "docs/integrate/identity-providers.md")
 	// The token TTL is so short that the portal refreshes its token before every request.
 	signet := startSignetDev(t, page.BlockWith(t, "- id: portal")+"    ttl: 5s\n")
 	idToken := func(issuer string) string {

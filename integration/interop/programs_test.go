@@ -25,7 +25,7 @@ import (
 const billingAudience = "https://billing.example.com"
 
 // An example is a running program or gateway built from code in the manual. The examples
-// from verifying.md verify tokens. The examples from getting-tokens.md obtain a token and
+// from integrate/verifying.md verify tokens. The examples from integrate/getting-tokens.md obtain a token and
 // call an API with it.
 type example struct {
 	name string
@@ -44,7 +44,7 @@ type example struct {
 
 var (
 	errRejected = errors.New("rejected")
-	// errUnavailable is for the errors that docs/verifying.md answers with a 503.
+	// errUnavailable is for the errors that docs/integrate/verifying.md answers with a 503.
 	errUnavailable = errors.New("unavailable")
 )
 

@@ -64,7 +64,7 @@ def check(token):
 func TestPythonAPIRecoversFromOutage(t *testing.T) {
 	t.Parallel()
 	issuer := newFakeIssuer(t)
-	api := readPage(t, "verifying.md", issuer.URL).startFlask(t)
+	api := readPage(t, "integrate/verifying.md", issuer.URL).startFlask(t)
 
 	for _, fault := range jwksFaults {
 		if err := api.try(issuer.replaceKey(t, fault, math.MaxInt)); !errors.Is(err, errUnavailable) {

@@ -48,7 +48,7 @@ func forEachFault(t *testing.T, issuer *fakeIssuer, verifier example, follow fun
 	}
 }
 
-// TestGoVerifiersFollowKeyRevocation runs the Go examples in docs/verifying.md with their
+// TestGoVerifiersFollowKeyRevocation runs the Go examples in docs/integrate/verifying.md with their
 // intervals and timeouts scaled to a second. As printed, two intervals and a timeout take well
 // under a minute.
 func TestGoVerifiersFollowKeyRevocation(t *testing.T) {
@@ -70,7 +70,7 @@ func TestGoVerifiersFollowKeyRevocation(t *testing.T) {
 			if c.regular {
 				scale = append(scale, "15 * time.Second", "time.Second")
 			}
-			binary := buildVerifier(t, readPage(t, "verifying.md", issuer.URL).verifierFile(t, c.file, scale...))
+			binary := buildVerifier(t, readPage(t, "integrate/verifying.md", issuer.URL).verifierFile(t, c.file, scale...))
 			argv := []string{"env", "SSL_CERT_FILE=" + certificate, binary}
 
 			if c.name == "keyfunc" {
@@ -95,7 +95,7 @@ func TestGoVerifiersFollowKeyRevocation(t *testing.T) {
 	}
 }
 
-// TestScriptVerifiersFollowKeyRevocation runs the other examples in docs/verifying.md as
+// TestScriptVerifiersFollowKeyRevocation runs the other examples in docs/integrate/verifying.md as
 // printed, and advances their clocks. Only the revoked key's token arrives, because a new kid
 // could trigger a refresh.
 func TestScriptVerifiersFollowKeyRevocation(t *testing.T) {
@@ -114,7 +114,7 @@ func TestScriptVerifiersFollowKeyRevocation(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			issuer := newFakeIssuer(t)
-			verifier := c.start(readPage(t, "verifying.md", issuer.URL), t)
+			verifier := c.start(readPage(t, "integrate/verifying.md", issuer.URL), t)
 
 			forEachFault(t, issuer, verifier, func(fault jwksFault, revoked, _ string) {
 				var err error
@@ -149,7 +149,7 @@ func TestUnavailableJWKSMeans503(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			issuer := newFakeIssuer(t)
-			verifier := start(readPage(t, "verifying.md", issuer.URL), t)
+			verifier := start(readPage(t, "integrate/verifying.md", issuer.URL), t)
 			for _, fault := range jwksFaults {
 				if err := verifier.try(issuer.replaceKey(t, fault, math.MaxInt)); !errors.Is(err, errUnavailable) {
 					t.Errorf("after %s: got %v, want %v", fault, err, errUnavailable)
@@ -164,7 +164,7 @@ func TestApacheFollowsKeyRevocation(t *testing.T) {
 	t.Parallel()
 	issuer := newFakeIssuer(t)
 	addresses := gatewayAddresses{listen: harness.FreeAddr(t), api: startAPI(t)}
-	readPage(t, "recipes/gateways.md", issuer.URL).startLocalApache(t, addresses, "expiry=300&", "expiry=2&", "&expiry=5&", "&expiry=1&")
+	readPage(t, "integrate/gateways.md", issuer.URL).startLocalApache(t, addresses, "expiry=300&", "expiry=2&", "&expiry=5&", "&expiry=1&")
 	apache := newGatewayExample(t, "apache", addresses.listen)
 	forEachFault(t, issuer, apache, func(fault jwksFault, revoked, _ string) {
 		harness.Eventually(t, refreshPatience, "the revoked key is dropped after "+string(fault), func() bool {
@@ -176,7 +176,7 @@ func TestApacheFollowsKeyRevocation(t *testing.T) {
 // compromiseRunbook returns the procedure for a leaked key, which must mention each text.
 func compromiseRunbook(t *testing.T, texts ...string) doctest.Page {
 	t.Helper()
-	runbook := doctest.Read(t, "docs/incidents-signing-keys.md").Section(t, "Signing key compromise")
+	runbook := doctest.Read(t, "docs/incidents/signing-keys.md").Section(t, "Signing key compromise")
 	for _, text := range texts {
 		if !strings.Contains(runbook.Text, text) {
 			t.Errorf("%s does not mention %s", runbook.Name, text)
@@ -190,7 +190,7 @@ func TestHAProxyFollowsRunbook(t *testing.T) {
 	t.Parallel()
 	compromiseRunbook(t, "haproxy-keys.py")
 	issuer := newFakeIssuer(t)
-	haproxy, reload := readPage(t, "recipes/gateways.md", issuer.URL).startHAProxy(t)
+	haproxy, reload := readPage(t, "integrate/gateways.md", issuer.URL).startHAProxy(t)
 	revoked := issuer.token(t)
 	next := issuer.replaceKey(t, "", 0)
 	if err := haproxy.try(revoked); err != nil {
@@ -208,7 +208,7 @@ func TestVaultLoginFollowsRunbook(t *testing.T) {
 	t.Parallel()
 	runbook := compromiseRunbook(t, "gateways.md#vault")
 	issuer, vault := newFakeIssuer(t), harness.NewRaftVault(t) // a containerized Vault cannot reach the issuer
-	gateways := readPage(t, "recipes/gateways.md", issuer.URL)
+	gateways := readPage(t, "integrate/gateways.md", issuer.URL)
 	runVaultCommands(t, vault, gateways.Code(t, "Vault", 0))
 	verifier := newVaultExample(t, vault)
 	revoked := issuer.token(t)
@@ -246,7 +246,7 @@ func TestVaultLoginFollowsRunbook(t *testing.T) {
 	})
 }
 
-// TestCallersFollowRunbook checks what docs/getting-tokens.md says about cached tokens: after a
+// TestCallersFollowRunbook checks what docs/integrate/getting-tokens.md says about cached tokens: after a
 // key revocation, callers receive 401s until they restart.
 func TestCallersFollowRunbook(t *testing.T) {
 	t.Parallel()
@@ -258,7 +258,7 @@ func TestCallersFollowRunbook(t *testing.T) {
 	})
 	signet := stack.Signet(0)
 	api := newCountingAPI(t, signet)
-	commands := callerCommands(t, readPage(t, "getting-tokens.md", signet.URL), orders.Secret, api.URL)
+	commands := callerCommands(t, readPage(t, "integrate/getting-tokens.md", signet.URL), orders.Secret, api.URL)
 	startCallers := func() []example {
 		callers := []example{startTokenFile(t, signet.URL, orders, api.URL)}
 		for name, argv := range commands {

@@ -12,7 +12,7 @@ type Severity string
 
 // Severity levels.
 const (
-	Fail    Severity = "fail"    // Signet cannot work, or a guarantee in docs/vault.md does not hold
+	Fail    Severity = "fail"    // Signet cannot work, or a guarantee in docs/deploy/vault.md does not hold
 	Warn    Severity = "warn"    // Signet works, but something is at risk
 	Unknown Severity = "unknown" // the check could not run
 )

@@ -206,10 +206,10 @@ func checkNode(ctx context.Context, client redis.Cmdable, c CheckConfig, remedyF
 }
 
 // SettingsGuide has the order in which a running server's settings can be changed safely.
-const SettingsGuide = "docs/redis.md#server-settings"
+const SettingsGuide = "docs/deploy/redis.md#server-settings"
 
 // savingGuide stands in for CONFIG REWRITE, which can keep a server from starting again.
-const savingGuide = "docs/redis.md#save-a-change"
+const savingGuide = "docs/deploy/redis.md#save-a-change"
 
 // checkEviction warns if the server can lose data under memory pressure.
 func checkEviction(info map[string]string) (f findings) {

@@ -15,7 +15,7 @@ const discardShown = time.Hour
 // revocationBanners reports the faults of the revocation log, and of Redis's copy of it. It leaves
 // an outage that another banner explains to that banner.
 func (c *content) revocationBanners() (out []banner) {
-	const logRunbook = "docs/operations.md#signetrevocationlogfailing"
+	const logRunbook = "docs/operate/alerts.md#signetrevocationlogfailing"
 	if remedy := revocationlog.Remedy(c.Log.Err); remedy != "" {
 		out = append(out, banner{
 			title:   "The revocation log is unusable",
@@ -47,7 +47,7 @@ func (c *content) revocationBanners() (out []banner) {
 		out = append(out, banner{
 			title:   "Redis may lack revocations",
 			text:    withCause("Requests that need it fail with status 503. It has not caught up with the revocation log", cause),
-			runbook: "docs/operations.md#signetredisuntrusted",
+			runbook: "docs/operate/alerts.md#signetredisuntrusted",
 		})
 	}
 	return out

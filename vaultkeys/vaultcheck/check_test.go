@@ -63,7 +63,7 @@ func TestWithoutSignatures(t *testing.T) {
 }
 
 func TestFindings(t *testing.T) {
-	const revokeFirst = "this cannot be changed on an existing key: if the key has been in use, revoke and replace it as in docs/incidents-signing-keys.md#replace-an-exported-key; otherwise, "
+	const revokeFirst = "this cannot be changed on an existing key: if the key has been in use, revoke and replace it as in docs/incidents/signing-keys.md#replace-an-exported-key; otherwise, "
 	const twoYears = 2 * 365 * 24 * time.Hour // maximum signing key lifetime
 	deniedErr := fmt.Errorf("fake: %w", vaultapi.ErrPermissionDenied)
 	for name, c := range map[string]struct {

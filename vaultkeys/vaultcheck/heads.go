@@ -6,7 +6,7 @@ import (
 	"signet/vaultkeys/transit"
 )
 
-// Heads says whether Vault is configured to log heads (docs/vault.md#make-vault-log-heads).
+// Heads says whether Vault is configured to log heads (docs/deploy/vault.md#make-vault-log-heads).
 type Heads string
 
 // The values of Heads.
@@ -48,7 +48,7 @@ func (h Heads) Explain() (detail, advice string) {
 		return "Vault is configured to log heads (X-Correlation-Id) unhashed", reconcile
 	case HeadsNotLogged:
 		return "Vault does not log heads (X-Correlation-Id) unhashed, so the audit cannot prove that the issuance records are unedited",
-			"run `vault write " + auditedHeaders + "/X-Correlation-Id hmac=false` in the root namespace (docs/vault.md#make-vault-log-heads)"
+			"run `vault write " + auditedHeaders + "/X-Correlation-Id hmac=false` in the root namespace (docs/deploy/vault.md#make-vault-log-heads)"
 	case HeadsUnknown:
 	}
 	return "cannot tell whether Vault logs heads (X-Correlation-Id), because that requires a token with sudo in the root namespace", reconcile

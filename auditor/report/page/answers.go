@@ -173,7 +173,7 @@ func (s *summary) sayCaveats() {
 	c := &s.r.Comparison
 	if len(c.SilentAncestors) > 0 { // in two sentences, because only the first may fit under the answer
 		s.say("Vault's audit log has no entry from %s in this period.", strings.Join(c.SilentAncestors, " or "))
-		s.say("If entries were left out, an administrator there could have moved the keys and signed unnoticed (see docs/namespaces.md).")
+		s.say("If entries were left out, an administrator there could have moved the keys and signed unnoticed (see docs/deploy/shared-vault.md).")
 	}
 	if c.Hashed {
 		s.say("Signatures were matched by request ID and number, not by content, which Vault's log hashes.")

@@ -284,7 +284,7 @@ func TestIntegrityAnswer(t *testing.T) {
 
 func TestAccessAnswerPointsToManual(t *testing.T) {
 	const title = "List changes to access"
-	doctest.Read(t, "docs/audit.md").Section(t, title)
+	doctest.Read(t, "docs/audit/using.md").Section(t, title)
 	r := cleanReport()
 	r.Access.Unnamed = 1
 	answers(t, r)[access].want(t, "", "“"+title+"”")

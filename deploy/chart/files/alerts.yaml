@@ -20,7 +20,7 @@ groups:
         annotations:
           summary: 'No Signet replica is reporting metrics'
           description: 'Either all replicas are down and no tokens are being issued, or Prometheus cannot scrape them and the other Signet alerts cannot fire.'
-          runbook: docs/operations.md#signetgone
+          runbook: docs/operate/alerts.md#signetgone
       - alert: SignetReplicaDown
         expr: |
           up == 0 and on (namespace, job) max_over_time(signet_canary_up[1d])
@@ -29,7 +29,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is down or cannot be scraped'
           description: 'The remaining replicas may be carrying its load, with less redundancy.'
-          runbook: docs/operations.md#signetreplicadown
+          runbook: docs/operate/alerts.md#signetreplicadown
       - alert: SignetCannotSign
         expr: |
           signet_canary_up == 0 or time() - signet_canary_last_success_timestamp_seconds > 60
@@ -38,7 +38,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot sign with ring {{ $labels.ring }}'
           description: 'The canary signature is failing, so requests to this replica for tokens from this ring are likely to receive a 503.'
-          runbook: docs/operations.md#signetcannotsign
+          runbook: docs/operate/alerts.md#signetcannotsign
       - alert: SignetNoVersionSigns
         expr: |
           signet_ring_versions{state="active"} == 0
@@ -47,7 +47,7 @@ groups:
         annotations:
           summary: 'Ring {{ $labels.ring }} has no active key version'
           description: 'No tokens can be issued from this ring until a new key version becomes active.'
-          runbook: docs/operations.md#signetnoversionsigns
+          runbook: docs/operate/alerts.md#signetnoversionsigns
       - alert: SignetRecordsUnwritable
         expr: |
           signet_audit_writable == 0
@@ -56,7 +56,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot write issuance records'
           description: 'This replica will not issue tokens until it can record them. Other replicas are unaffected.'
-          runbook: docs/operations.md#signetrecordsunwritable
+          runbook: docs/operate/alerts.md#signetrecordsunwritable
       - alert: SignetRecordsLost
         expr: |
           increase(signet_audit_records_lost_total[10m]) > 0 or increase(signet_audit_write_failures_total[10m]) > 0
@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} lost or failed to write issuance records'
           description: 'The audit trail may have a gap, which reconciliation will report.'
-          runbook: docs/operations.md#signetrecordslost
+          runbook: docs/operate/alerts.md#signetrecordslost
       - alert: SignetFaultySignature
         expr: |
           increase(signet_sign_batch_failures_total{reason="faulty"}[10m]) > 0
@@ -73,7 +73,7 @@ groups:
         annotations:
           summary: 'Vault returned an invalid signature for ring {{ $labels.ring }}'
           description: 'Signet discarded the response. Vault, or a proxy in front of it, is malfunctioning or compromised.'
-          runbook: docs/operations.md#signetfaultysignature
+          runbook: docs/operate/alerts.md#signetfaultysignature
       # The threshold is a quarter of signing.queue_max.
       - alert: SignetOverloaded
         expr: |
@@ -83,7 +83,7 @@ groups:
         annotations:
           summary: "Signing requests exceed Vault's capacity"
           description: 'Token requests are waiting in the signing queue, and new requests are rejected when the queue is full.'
-          runbook: docs/operations.md#signetoverloaded
+          runbook: docs/operate/alerts.md#signetoverloaded
       - alert: SignetSlow
         expr: |
           histogram_quantile(0.99, sum by (ring, le) (rate(signet_sign_duration_seconds_bucket[5m]))) > 0.5
@@ -92,7 +92,7 @@ groups:
         annotations:
           summary: 'p99 signing latency for ring {{ $labels.ring }} exceeds 500 ms'
           description: 'Token requests are slow and may time out.'
-          runbook: docs/operations.md#signetslow
+          runbook: docs/operate/alerts.md#signetslow
       - alert: SignetUnavailable
         expr: |
           sum by (use_case) (rate(signet_requests_refused_total{code="temporarily_unavailable"}[5m])) > 0
@@ -101,7 +101,7 @@ groups:
         annotations:
           summary: '{{ $labels.use_case }} requests are failing with temporarily_unavailable'
           description: 'Clients are receiving 503 responses, usually because Vault or Redis is unavailable.'
-          runbook: docs/operations.md#signetunavailable
+          runbook: docs/operate/alerts.md#signetunavailable
       - alert: SignetFault
         expr: |
           increase(signet_requests_refused_total{code="server_error"}[10m]) > 0
@@ -111,7 +111,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} hit an internal error'
           description: 'At least one request failed with a 500, which indicates a bug in Signet.'
-          runbook: docs/operations.md#signetfault
+          runbook: docs/operate/alerts.md#signetfault
       # Under the Prometheus Operator, Signet's endpoint label becomes exported_endpoint.
       - alert: SignetHTTPErrors
         expr: |
@@ -121,7 +121,7 @@ groups:
         annotations:
           summary: 'More than 1% of requests are failing with 5xx'
           description: 'Some clients cannot obtain, refresh or verify tokens.'
-          runbook: docs/operations.md#signethttperrors
+          runbook: docs/operate/alerts.md#signethttperrors
       - alert: SignetConnectionsFull
         expr: |
           max_over_time(signet_connections_full[10m]) == 1
@@ -129,7 +129,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} reached its connection or memory limit'
           description: 'The replica is closing connections or delaying requests, so clients may have to wait or reconnect.'
-          runbook: docs/operations.md#signetconnectionsfull
+          runbook: docs/operate/alerts.md#signetconnectionsfull
       - alert: SignetLogLinesDropped
         expr: |
           increase(signet_log_lines_dropped_total[10m]) > 0
@@ -137,7 +137,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is dropping log lines'
           description: 'The program that reads its standard error is too slow, has stalled or has exited.'
-          runbook: docs/operations.md#signetloglinesdropped
+          runbook: docs/operate/alerts.md#signetloglinesdropped
       - alert: SignetCertificateDue
         expr: |
           signet_certificate_renewal_due == 1
@@ -146,7 +146,7 @@ groups:
         annotations:
           summary: 'A certificate used by {{ $labels.instance }} is expiring or has expired'
           description: 'TLS connections that depend on the certificate fail once it expires. See /status to identify the certificate.'
-          runbook: docs/operations.md#signetcertificatedue
+          runbook: docs/operate/alerts.md#signetcertificatedue
       - alert: SignetClientsStale
         expr: |
           signet_clients_mistake_info == 1
@@ -155,7 +155,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} rejected some client configuration: {{ $labels.place }}'
           description: 'Rejected entries that were edited receive a 503, and so do all clients of a file that has been missing, unreadable or empty for a minute. More clients may stop when the replica restarts.'
-          runbook: docs/operations.md#signetclientsstale
+          runbook: docs/operate/alerts.md#signetclientsstale
       - alert: SignetClientsDiffer
         expr: |
           max by (namespace, job) (signet_clients_fingerprint) != min by (namespace, job) (signet_clients_fingerprint)
@@ -164,7 +164,7 @@ groups:
         annotations:
           summary: 'Replicas have different client configurations'
           description: "A client's credentials and permissions depend on which replica handles the request."
-          runbook: docs/operations.md#signetclientsdiffer
+          runbook: docs/operate/alerts.md#signetclientsdiffer
       # 20 tokens per second from one connection write about 0.3 GB an hour to Vault's audit log. A
       # client's usual rate is its peak within half an hour of this time yesterday or a week ago.
       - alert: SignetClientRateJumped
@@ -179,7 +179,7 @@ groups:
         annotations:
           summary: 'Client {{ $labels.client }} is requesting far more tokens than usual'
           description: "It may be requesting tokens in a loop. A loop can fill the disk of Vault's audit log, which stops Vault for all its users, and a login loop can fill Redis."
-          runbook: docs/operations.md#signetclientratejumped
+          runbook: docs/operate/alerts.md#signetclientratejumped
       # last_over_time bridges a failed scrape, after which an old series would look new.
       - alert: SignetClientRateLimited
         expr: |
@@ -191,7 +191,7 @@ groups:
         annotations:
           summary: 'Client {{ $labels.client }} is exceeding its token limit or session quota'
           description: 'Some of its token requests receive a 429. Either it is requesting tokens in a loop, or the limit is too low.'
-          runbook: docs/operations.md#signetclientratelimited
+          runbook: docs/operate/alerts.md#signetclientratelimited
       # A logout of all users can double the count. A failed measurement omits the series.
       - alert: SignetSessionQuotaFilling
         expr: |
@@ -201,7 +201,7 @@ groups:
         annotations:
           summary: 'Client {{ $labels.client }} has used half of its session quota'
           description: 'Either it is starting sessions in a loop, or its quota is too low for all of its users to log in again after an incident.'
-          runbook: docs/operations.md#signetsessionquotafilling
+          runbook: docs/operate/alerts.md#signetsessionquotafilling
       - alert: SignetSessionQuotaNearlyFull
         expr: |
           max by (namespace, job, client) (max_over_time(signet_client_session_quota_used_ratio[2m])) >= 0.8
@@ -209,7 +209,7 @@ groups:
         annotations:
           summary: 'Client {{ $labels.client }} has used at least 80% of its session quota'
           description: 'Once the quota is used up, its logins receive a 429, possibly for its whole idle timeout. Existing sessions and other clients keep working.'
-          runbook: docs/operations.md#signetsessionquotanearlyfull
+          runbook: docs/operate/alerts.md#signetsessionquotanearlyfull
       - alert: SignetClientSecretExpiring
         expr: |
           min by (namespace, job, client) (signet_client_last_secret_expiry_timestamp_seconds) - time() < 14 * 86400
@@ -217,7 +217,7 @@ groups:
         annotations:
           summary: 'The last secret of client {{ $labels.client }} expires within 14 days, or has expired'
           description: 'Without a valid credential, the client cannot obtain tokens, refresh sessions or log users out.'
-          runbook: docs/operations.md#signetclientsecretexpiring
+          runbook: docs/operate/alerts.md#signetclientsecretexpiring
       # A day is long enough to notice a nightly job. max_over_time remembers a use across a restart.
       - alert: SignetExpiringSecretInUse
         expr: |
@@ -227,7 +227,7 @@ groups:
         annotations:
           summary: 'Client {{ $labels.client }} still uses the secret {{ $labels.credential }}, which expires within three days or has expired'
           description: 'A caller sent this secret within the last day. Once the secret has expired, that caller receives a 401.'
-          runbook: docs/operations.md#signetexpiringsecretinuse
+          runbook: docs/operate/alerts.md#signetexpiringsecretinuse
   - name: Keys
     rules:
       - alert: SignetRingAlarm
@@ -237,7 +237,7 @@ groups:
         annotations:
           summary: 'Ring {{ $labels.ring }} raised the alarm {{ $labels.kind }}'
           description: 'Signing or verification with this ring may be failing, or its keys may have been changed outside Signet. See /status for details.'
-          runbook: docs/operations.md#signetringalarm
+          runbook: docs/operate/alerts.md#signetringalarm
       - alert: SignetRingNotice
         expr: |
           increase(signet_ring_alarms_total{kind=~"secret_id_ends|deletion_allowed|version_unusable"}[10m]) > 0
@@ -245,7 +245,7 @@ groups:
         annotations:
           summary: 'Ring {{ $labels.ring }} needs attention: {{ $labels.kind }}'
           description: 'Tokens are still being issued, but an expiring SecretID or a misconfigured transit key could cause an outage later.'
-          runbook: docs/operations.md#signetringnotice
+          runbook: docs/operate/alerts.md#signetringnotice
       - alert: SignetKeyOutOfOrder
         expr: |
           signet_ring_version_state{state=~"vanished|barred|revoked"} == 1
@@ -253,7 +253,7 @@ groups:
         annotations:
           summary: 'Version {{ $labels.version }} of ring {{ $labels.ring }} is in the {{ $labels.state }} state'
           description: 'This version is not used for signing. Either Vault was restored from a backup, or a key was deleted, replaced or only partly revoked. Do not restart the replicas, or they will forget the lost keys.'
-          runbook: docs/operations.md#signetkeyoutoforder
+          runbook: docs/operate/alerts.md#signetkeyoutoforder
       - alert: SignetReplicasDisagree
         expr: |
           max by (namespace, job, ring) (signet_ring_signing_version) != min by (namespace, job, ring) (signet_ring_signing_version)
@@ -262,7 +262,7 @@ groups:
         annotations:
           summary: 'Replicas are signing with different versions of ring {{ $labels.ring }}'
           description: 'A replica has clock skew or cannot read from Vault, so it may have switched to a new key version too early or may still be using an old one.'
-          runbook: docs/operations.md#signetreplicasdisagree
+          runbook: docs/operate/alerts.md#signetreplicasdisagree
       # The threshold is 6 * keys.refresh_interval.
       - alert: SignetRingUnread
         expr: |
@@ -272,7 +272,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot read its keys from Vault'
           description: 'The replica is using cached keys and cannot see rotations. It will stop signing once the cache is older than half of publish_delay.'
-          runbook: docs/operations.md#signetringunread
+          runbook: docs/operate/alerts.md#signetringunread
       - alert: SignetRefreshKeyMissing
         expr: |
           signet_mackey_version == 0
@@ -281,7 +281,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no refresh token MAC key'
           description: 'This replica cannot create or refresh sessions.'
-          runbook: docs/operations.md#signetrefreshkeymissing
+          runbook: docs/operate/alerts.md#signetrefreshkeymissing
       - alert: SignetRefreshKeyAlarm
         expr: |
           increase(signet_mackey_alarms_total[10m]) > 0
@@ -289,7 +289,7 @@ groups:
         annotations:
           summary: 'The refresh token MAC key raised the alarm {{ $labels.kind }}'
           description: 'The key may have been deleted or replaced in Vault. If the old key is lost, users must log in again.'
-          runbook: docs/operations.md#signetrefreshkeyalarm
+          runbook: docs/operate/alerts.md#signetrefreshkeyalarm
       - alert: SignetRevocationsUnread
         expr: |
           rate(signet_revoked_list_read_failures_total[5m]) > 0
@@ -298,7 +298,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot read the key revocation list from Redis'
           description: 'The replica learns of revoked keys only from the log in Vault, so it misses a key that is revoked while Vault is down.'
-          runbook: docs/operations.md#signetrevocationsunread
+          runbook: docs/operate/alerts.md#signetrevocationsunread
   # Tokens are still being issued when these alerts fire.
   - name: 'Rotation: nothing fails yet' # do not rename: Prometheus exposes this in its rule_group label
     rules:
@@ -309,7 +309,7 @@ groups:
         annotations:
           summary: 'Ring {{ $labels.ring }} is overdue for rotation'
           description: 'Tokens are still being issued, but with a key that is older than rotation_period allows.'
-          runbook: docs/operations.md#signetkeyold
+          runbook: docs/operate/alerts.md#signetkeyold
       - alert: SignetRetirementMissing
         expr: |
           sum by (instance, ring) (signet_ring_versions) > 3
@@ -318,7 +318,7 @@ groups:
         annotations:
           summary: 'Ring {{ $labels.ring }} has more than three key versions'
           description: 'Old versions are not being retired, so tokens signed with them still verify.'
-          runbook: docs/operations.md#signetretirementmissing
+          runbook: docs/operate/alerts.md#signetretirementmissing
       - alert: SignetKeeperLate
         expr: |
           time() - signet_keeper_next_due_timestamp_seconds > 600
@@ -326,7 +326,7 @@ groups:
         annotations:
           summary: 'The keeper action {{ $labels.kind }} is overdue for ring {{ $labels.ring }}'
           description: 'Tokens are still being issued, but the key lifecycle is behind schedule.'
-          runbook: docs/operations.md#signetkeeperlate
+          runbook: docs/operate/alerts.md#signetkeeperlate
       - alert: SignetMinimumsLowered
         expr: |
           increase(signet_keeper_actions_total{kind="retire_again"}[10m]) > 0
@@ -335,7 +335,7 @@ groups:
         annotations:
           summary: 'The minimum versions of ring {{ $labels.ring }} were lowered in Vault'
           description: 'Retired key versions are usable until the keeper can raise the minimums again. Terraform is the usual cause.'
-          runbook: docs/operations.md#signetminimumslowered
+          runbook: docs/operate/alerts.md#signetminimumslowered
       - alert: SignetKeeperStopped
         expr: |
           time() - max by (namespace, job, ring) (signet_keeper_last_read_timestamp_seconds) > 300
@@ -346,7 +346,7 @@ groups:
         annotations:
           summary: 'No keeper is running'
           description: 'Keys are not being rotated or retired. Tokens are still being issued.'
-          runbook: docs/operations.md#signetkeeperstopped
+          runbook: docs/operate/alerts.md#signetkeeperstopped
       - alert: SignetKeeperRefused
         expr: |
           increase(signet_keeper_errors_total{reason=~"denied|misconfigured|malformed|refused|clock_skew"}[10m]) > 0
@@ -355,7 +355,7 @@ groups:
         annotations:
           summary: 'The keeper cannot manage ring {{ $labels.ring }}: {{ $labels.reason }}'
           description: "The ring's keys will not be rotated or retired until the cause is fixed."
-          runbook: docs/operations.md#signetkeeperrefused
+          runbook: docs/operate/alerts.md#signetkeeperrefused
       - alert: SignetKeeperFails
         expr: |
           rate(signet_keeper_errors_total{reason=~"sealed|unavailable|redis"}[5m]) > 0
@@ -365,7 +365,7 @@ groups:
         annotations:
           summary: 'The keeper has been unable to use Vault or Redis for an hour'
           description: 'Key rotation and retirement may be delayed.'
-          runbook: docs/operations.md#signetkeeperfails
+          runbook: docs/operate/alerts.md#signetkeeperfails
   - name: Vault
     rules:
       - alert: SignetVaultRefuses
@@ -380,7 +380,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot use a key in Vault: {{ $labels.reason }}'
           description: 'An attempt to read the key or sign with it failed, and retrying is unlikely to help. Token requests may fail.'
-          runbook: docs/operations.md#signetvaultrefuses
+          runbook: docs/operate/alerts.md#signetvaultrefuses
       # Wait 15 minutes, so that the denials caused by the permission checks at startup do not fire this alert.
       - alert: SignetVaultLimits
         expr: |
@@ -390,7 +390,7 @@ groups:
         annotations:
           summary: 'Vault is rejecting requests from the {{ $labels.login }} identity: {{ $labels.result }}'
           description: 'A rate limit quota or a policy is blocking some signing or key management requests.'
-          runbook: docs/operations.md#signetvaultlimits
+          runbook: docs/operate/alerts.md#signetvaultlimits
       - alert: SignetVaultCheck
         expr: |
           signet_vault_check_findings{severity=~"fail|warn"} > 0
@@ -398,7 +398,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} found problems in Vault during its startup check'
           description: 'The keys may be less well protected than intended, or some operations may fail. Run signet vault check for details.'
-          runbook: docs/operations.md#signetvaultcheck
+          runbook: docs/operate/alerts.md#signetvaultcheck
       - alert: SignetVaultLogin
         expr: |
           increase(signet_vault_logins_total{result="refused"}[10m]) > 0
@@ -410,7 +410,7 @@ groups:
         annotations:
           summary: 'Vault authentication for the {{ $labels.login }} identity of {{ $labels.instance }} is failing or unstable'
           description: 'Vault is rejecting the credentials, Signet is reauthenticating unusually often, or its Vault token is about to expire. Without a valid token, a replica cannot sign and a keeper cannot rotate keys.'
-          runbook: docs/operations.md#signetvaultlogin
+          runbook: docs/operate/alerts.md#signetvaultlogin
   - name: Sessions
     rules:
       # signet_redis_up detects an outage even without traffic, but it probes only one cluster node.
@@ -426,7 +426,7 @@ groups:
         annotations:
           summary: 'Redis is unreachable, out of memory or rejecting writes'
           description: 'Logins, refreshes or logouts are failing. If Redis is out of memory, only new sessions fail, unless a managed service blocks every write. If Redis is unreachable, gateways that call /v1/verify deny every request, even from services, and introspection and private_key_jwt fail.'
-          runbook: docs/operations.md#signetredisaway
+          runbook: docs/operate/alerts.md#signetredisaway
       # A failed measurement gives 0, which must not restart the five minutes.
       - alert: SignetRedisFilling
         expr: |
@@ -436,7 +436,7 @@ groups:
         annotations:
           summary: 'Redis uses at least 80% of its memory limit'
           description: 'Once Redis is full, no client can start a session. Existing sessions keep working, unless a managed service blocks every write.'
-          runbook: docs/operations.md#signetredisfilling
+          runbook: docs/operate/alerts.md#signetredisfilling
       - alert: SignetRedisNearlyFull
         expr: |
           max by (namespace, job) (max_over_time(signet_redis_memory_used_ratio[2m])) >= 0.9
@@ -445,7 +445,7 @@ groups:
         annotations:
           summary: 'Redis uses at least 90% of its memory limit'
           description: 'A client in a login loop can fill the rest within hours, after which no client can start a session.'
-          runbook: docs/operations.md#signetredisnearlyfull
+          runbook: docs/operate/alerts.md#signetredisnearlyfull
       # SignetRedisAway covers a server that is down.
       - alert: SignetRedisUntrusted
         expr: |
@@ -455,7 +455,7 @@ groups:
         annotations:
           summary: 'A Redis server has not caught up with the revocation log'
           description: 'The server may lack revocations, so logins, refreshes, introspection and /v1/verify receive a 503 if they need it. Usually it evicts keys, or it restarted while Vault accepts no writes.'
-          runbook: docs/operations.md#signetredisuntrusted
+          runbook: docs/operate/alerts.md#signetredisuntrusted
       - alert: SignetRevocationLogFailing
         expr: |
           signet_revocation_log_usable == 0
@@ -467,7 +467,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot use the revocation log in Vault, or has dropped entries'
           description: 'Logouts receive a 503, or some revocations are missing from the log. If Redis loses data now, revoked sessions can come back, or sessions stop working until the log is usable.'
-          runbook: docs/operations.md#signetrevocationlogfailing
+          runbook: docs/operate/alerts.md#signetrevocationlogfailing
       - alert: SignetSessionsChanged
         expr: |
           increase(signet_refresh_events_total{kind="tampered"}[10m]) > 0
@@ -476,7 +476,7 @@ groups:
         annotations:
           summary: 'Sessions in Redis were modified outside Signet: {{ $labels.kind }}'
           description: 'Those sessions cannot be refreshed. An attacker may have write access to Redis, and could undo revocations.'
-          runbook: docs/operations.md#signetsessionschanged
+          runbook: docs/operate/alerts.md#signetsessionschanged
       - alert: SignetTokensMisused
         expr: |
           sum by (kind) (increase(signet_refresh_events_total{kind=~"reuse|foreign_client"}[1h]))
@@ -485,7 +485,7 @@ groups:
         annotations:
           summary: 'Refresh token misuse is much higher than it was a day ago: {{ $labels.kind }}'
           description: 'Refresh tokens are being replayed or presented by the wrong client, and may have been stolen. Each replay revokes its session.'
-          runbook: docs/operations.md#signettokensmisused
+          runbook: docs/operate/alerts.md#signettokensmisused
       - alert: SignetGuessing
         expr: |
           sum(increase(signet_client_authentications_total{result="refused"}[1h]) and signet_client_authentications_total offset 1h or signet_client_authentications_total{result="refused"})
@@ -495,8 +495,8 @@ groups:
         annotations:
           summary: 'Unusually many invalid client credentials or forged refresh tokens'
           description: 'The requests were rejected. An attacker may be guessing credentials, or a client may be misconfigured.'
-          runbook: docs/operations.md#signetguessing
-  # These alerts cover the nightly job in docs/audit.md. They need kube-state-metrics, or
+          runbook: docs/operate/alerts.md#signetguessing
+  # These alerts cover the nightly job in docs/audit/using.md. They need kube-state-metrics, or
   # node_exporter with --collector.systemd.
   - name: Audit logs
     rules:
@@ -508,7 +508,7 @@ groups:
         annotations:
           summary: 'Audit log reconciliation failed or reported findings'
           description: 'A key may have been used or changed outside Signet, or the logs could not be reconciled. See the output of signet audit reconcile for details.'
-          runbook: docs/operations.md#signetreconcilefailed
+          runbook: docs/operate/alerts.md#signetreconcilefailed
       - alert: SignetReconcileMissing
         expr: |
           time() - (max_over_time(node_systemd_timer_last_trigger_seconds{name="signet-audit-reconcile.timer"}[3d]) > 0) > 26 * 3600
@@ -517,4 +517,4 @@ groups:
         annotations:
           summary: 'Audit log reconciliation has not run for 26 hours'
           description: 'Any use of the keys outside Signet will go undetected until the job runs.'
-          runbook: docs/operations.md#signetreconcilemissing
+          runbook: docs/operate/alerts.md#signetreconcilemissing

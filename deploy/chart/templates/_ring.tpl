@@ -25,7 +25,7 @@
 {{- if and $.Values.config.name (ne $.Values.config.name ($running.name | default "signet")) }}{{ $cause = "config.name" }}{{ end }}
 {{- $old := printf "%s%s" .name (ternary (printf " (%d bits)" (.rsa_bits | default 2048 | int)) "" (regexMatch "^(RS|PS)" (.algorithm | default ""))) }}
 {{- $new := printf "%s%s" $ring.name (ternary (printf " (%d bits)" ($ring.rsa_bits | int)) "" (hasKey $ring "rsa_bits")) }}
-{{- fail (printf "%s would replace the key ring %s with %s and invalidate its tokens: %s; to change the ring on purpose, migrate with config.rings as described in docs/key-rotation.md" $cause $old $new (include "signet.restoreValues" $)) }}
+{{- fail (printf "%s would replace the key ring %s with %s and invalidate its tokens: %s; to change the ring on purpose, migrate with config.rings as described in docs/operate/keys.md" $cause $old $new (include "signet.restoreValues" $)) }}
 {{- end }}
 {{- /* A shorter max_ttl, for example, would lock out the clients whose ttl exceeds it. */}}
 {{- $settings := omit . "name" "algorithm" "rsa_bits" | keys | sortAlpha | join ", " }}
@@ -49,7 +49,7 @@
 {{- end }}
 {{- $defaultLog := print ($running.name | default "signet") "-revocations/data/log" }}
 {{- if and (ne (get ($running.vault | default dict) "revocation_log" | default $defaultLog) $defaultLog) (not (hasKey .Values.config.vault "revocation_log")) }}
-{{- fail (printf "omitting config.vault.revocation_log would select another revocation log, which lacks the earlier revocations: %s; to move the log on purpose, set it to %q and follow docs/revocations.md#move-the-log" (include "signet.restoreValues" .) $defaultLog) }}
+{{- fail (printf "omitting config.vault.revocation_log would select another revocation log, which lacks the earlier revocations: %s; to move the log on purpose, set it to %q and follow docs/operate/revocations.md#move-the-log" (include "signet.restoreValues" .) $defaultLog) }}
 {{- end }}
 {{- end }}
 

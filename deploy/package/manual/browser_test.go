@@ -88,7 +88,7 @@ func (b tab) openTree(t *testing.T, tree fstest.MapFS) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.open(t, manual, 1280, "docs/tour.md")
+	b.open(t, manual, 1280, "docs/tutorial.md")
 }
 
 // evaluate returns the strings that script yields.
@@ -157,7 +157,7 @@ func TestBrowser(t *testing.T) {
 			"no match":                {"<img src=x> quince", ""},
 		} {
 			t.Run(name, func(t *testing.T) {
-				got := strings.TrimPrefix(firstLine(strings.Join(b.search(t, c.query), "\n")), "docs/tour.md:")
+				got := strings.TrimPrefix(firstLine(strings.Join(b.search(t, c.query), "\n")), "docs/tutorial.md:")
 				if got != c.want {
 					t.Errorf("%s: got %q first, want %q", c.query, got, c.want)
 				}
@@ -167,26 +167,26 @@ func TestBrowser(t *testing.T) {
 
 	t.Run("task pages come first", func(t *testing.T) {
 		tree := treeWith("# Fruit\n\n## Storage\nA cellar, a cellar, a shed. Before 1.2.3, and from 1.2.3 on.\n")
-		for _, rival := range []string{"CHANGELOG.md", "CONTRIBUTING.md", "docs/code.md", "docs/vault-reference.md"} {
+		for _, rival := range []string{"CHANGELOG.md", "CONTRIBUTING.md", "docs/contributing/code.md", "docs/reference/api.md"} {
 			// Each rival is shorter than the task page, and so matches better.
 			tree[rival] = &fstest.MapFile{Data: []byte("# Notes\n\n## From 1.2.3\nA cellar, a cellar, in cool and damp houses.\n")}
 		}
 		b.openTree(t, tree)
-		if got := b.search(t, "cellar"); len(got) < 3 || firstLine(got[0]) != "docs/tour.md:storage" || firstLine(got[1]) != "docs/vault-reference.md:from-123" {
+		if got := b.search(t, "cellar"); len(got) < 3 || firstLine(got[0]) != "docs/tutorial.md:storage" || firstLine(got[1]) != "docs/reference/api.md:from-123" {
 			t.Errorf("got %q, want the task page, the reference, and then the others", got)
 		}
-		if got := b.search(t, "1.2.3"); len(got) < 3 || strings.Contains(strings.Join(got, ""), "docs/tour.md") {
+		if got := b.search(t, "1.2.3"); len(got) < 3 || strings.Contains(strings.Join(got, ""), "docs/tutorial.md") {
 			t.Errorf("got %q, want the sections that the query names", got)
 		}
 	})
 
 	t.Run("special cases follow task pages", func(t *testing.T) {
 		tree := treeWith("# Fruit\n\n## Storage\nA cellar, in cool and damp stone houses.\n")
-		for _, rival := range []string{"docs/operations.md", "docs/recipes/dpop.md"} {
+		for _, rival := range []string{"docs/operate/alerts.md", "docs/integrate/dpop.md"} {
 			tree[rival] = &fstest.MapFile{Data: []byte("# Notes\n\n## Jars\nA cellar, in cool and damp houses.\n")}
 		}
 		b.openTree(t, tree)
-		if got := b.search(t, "cellar"); len(got) < 3 || firstLine(got[0]) != "docs/tour.md:storage" {
+		if got := b.search(t, "cellar"); len(got) < 3 || firstLine(got[0]) != "docs/tutorial.md:storage" {
 			t.Errorf("got %q, want the task page, and then the runbook and the guide", got)
 		}
 	})
@@ -243,7 +243,7 @@ func TestBrowser(t *testing.T) {
 		b.open(t, fruit, 390, "")
 		b.search(t, "cellar")
 		b.evaluate(t, `document.querySelector("form").requestSubmit(), []`)
-		if got, want := b.visible(t, "article, #results"), "docs/tour.md"; got != want {
+		if got, want := b.visible(t, "article, #results"), "docs/tutorial.md"; got != want {
 			t.Errorf("got %q, want only %s", got, want)
 		}
 	})
@@ -263,7 +263,7 @@ func TestBrowser(t *testing.T) {
 		if _, err := chromedp.Call(b.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true}); err != nil {
 			t.Fatal(err)
 		}
-		for fragment, want := range map[string]string{"": "README.md", index: index, "docs/tour.md:plums": "docs/tour.md"} {
+		for fragment, want := range map[string]string{"": "README.md", index: index, "docs/tutorial.md:plums": "docs/tutorial.md"} {
 			b.open(t, fruit, 1280, fragment)
 			if got := b.visible(t, "#pages, form, article"); got != "pages "+want {
 				t.Errorf("#%s shows %q, want the sidebar and %s", fragment, got, want)

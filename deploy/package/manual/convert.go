@@ -18,7 +18,7 @@ import (
 )
 
 // commandsPage is the page to which the commands' help is appended.
-const commandsPage = "docs/commands.md"
+const commandsPage = "docs/reference/commands.md"
 
 // A page is one Markdown file. Its Path is also its ID in the HTML file, and PATH:ANCHOR is
 // the ID of one of its headings.

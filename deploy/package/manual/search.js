@@ -76,10 +76,10 @@ function textOf(element) {
 // unless no other page matches even half as well.
 function weightOf(headings) {
   const under = pattern => headings.some(heading => pattern.test(heading.id));
-  if (under(/^(CHANGELOG|CONTRIBUTING|docs\/(code|releasing|writing-\w+))\.md:/)) return 0.5;
-  if (under(/(-reference|\/commands|\/compatibility|\/metrics|\/README)\.md:/)) return 0.85;
-  // Runbooks and guides each cover a special case. Gateways are a usual way to verify tokens.
-  if (under(/^docs\/(operations\.md:|recipes\/(?!gateways))/)) return 0.85;
+  if (under(/^(CHANGELOG|CONTRIBUTING|docs\/contributing\/)/)) return 0.5;
+  if (under(/\/reference\b|^docs\/(examples\/)?README\.md:/)) return 0.85;
+  // Runbooks and these guides each cover a special case.
+  if (under(/\/(alerts|dpop|mtls|third-parties|migration)\.md:/)) return 0.85;
   return 1;
 }
 

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Starts the gateway example for Caddy with local addresses. Run it in the repository's root,
 # alongside `make run`. The gateway requires the scope orders:read, which the login service of
-# docs/login.md requests because of LOGIN_SCOPE. The script removes the example's TLS lines,
+# docs/integrate/login.md requests because of LOGIN_SCOPE. The script removes the example's TLS lines,
 # because `make run` serves plain HTTP on a loopback address.
 set -eu
 . .devstack/env

@@ -1,5 +1,5 @@
 // Command api is an example API behind a gateway with external authorization. It trusts the
-// gateway's headers, so in production only the gateway may reach it. See docs/login.md.
+// gateway's headers, so in production only the gateway may reach it. See docs/integrate/login.md.
 package main
 
 import (

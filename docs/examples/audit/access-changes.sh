@@ -16,7 +16,7 @@
 # - Changes to signet.yaml, because it evaluates every version with the current one.
 # - Changes to a key or CA file alone, or to keys at a URL, because the records hash only the
 #   clients file.
-# - Which entries of a rejected version took effect (docs/clients-reference.md#invalid-entries).
+# - Which entries of a rejected version took effect (docs/reference/clients-yaml.md#invalid-entries).
 # - Versions in missing records, unless you add --vault-log or set auditor.vault_log. Otherwise,
 #   the report says "inconclusive" on stderr, and the script continues.
 set -eu

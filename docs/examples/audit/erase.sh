@@ -4,7 +4,7 @@
 #
 #   sh erase.sh user:bob erased:1042 records/*
 #
-# Follow docs/personal-data.md. Write the reports first, because an edited
+# Follow docs/security/personal-data.md. Write the reports first, because an edited
 # record is a broken_chain finding. Stop the replica whose files you edit, because records written
 # meanwhile would be lost.
 #

@@ -10,7 +10,7 @@
 # AGE days, by default 3. It reaches hosts with ssh and sudo, and the namespaces signet and vault
 # with kubectl. SOURCE can also be a local file whose path starts with ./ or /.
 #
-# Follow docs/operations.md#signetreconcilefailed.
+# Follow docs/operate/alerts.md#signetreconcilefailed.
 set -eu
 
 fail() {

@@ -1,5 +1,5 @@
 # A pod whose sidecar keeps an access token in /run/orders/token.
-# See docs/kubernetes.md#give-a-pod-a-token-with-a-sidecar.
+# See docs/deploy/kubernetes.md#give-a-pod-a-token-with-a-sidecar.
 apiVersion: v1
 kind: Pod
 metadata: {name: orders, namespace: shop}

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Copies SPIRE's bundle for a certificate rule's ca_cert; see docs/recipes/mtls.md#spire. It needs a
+# Copies SPIRE's bundle for a certificate rule's ca_cert; see docs/integrate/mtls.md#spire. It needs a
 # SPIRE agent on the host, and a user that is registered as a workload. If the agent is unavailable,
 # the previous bundle stays in place.
 set -e

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Issues client certificates from Vault's PKI engine; see docs/recipes/mtls.md. Fill in the role and
+# Issues client certificates from Vault's PKI engine; see docs/integrate/mtls.md. Fill in the role and
 # its SPIFFE ID. Run it in the directory of clients.yaml, with a Vault token that may manage the
 # pki mount, and copy pki-ca.pem to every replica whenever it changes.
 #

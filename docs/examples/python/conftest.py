@@ -1,4 +1,4 @@
-"""A pytest fixture that runs signet-dev, which must be on PATH. See docs/testing.md."""
+"""A pytest fixture that runs signet-dev, which must be on PATH. See docs/integrate/signet-dev.md."""
 import json
 import os
 import socket

@@ -1,4 +1,4 @@
-// This bean adds a token to each request, with the client in application.yaml. See docs/getting-tokens.md.
+// This bean adds a token to each request, with the client in application.yaml. See docs/integrate/getting-tokens.md.
 @Bean
 RestClient billing(ClientRegistrationRepository registrations, OAuth2AuthorizedClientService tokens) {
     var signet = new OAuth2ClientHttpRequestInterceptor(new AuthorizedClientServiceOAuth2AuthorizedClientManager(registrations, tokens));

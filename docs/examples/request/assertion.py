@@ -1,4 +1,4 @@
-# Requests a token with private_key_jwt, using PyJWT. See docs/getting-tokens.md.
+# Requests a token with private_key_jwt, using PyJWT. See docs/integrate/getting-tokens.md.
 import time, uuid
 import jwt, requests
 

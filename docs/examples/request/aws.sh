@@ -1,5 +1,5 @@
 #!/bin/sh
-# Requests a token as the workload's IAM role; see docs/workloads.md#aws-iam-roles. Keep a region,
+# Requests a token as the workload's IAM role; see docs/integrate/workloads.md#aws-iam-roles. Keep a region,
 # because STS's global endpoint does not issue these tokens.
 set -eu
 ID_TOKEN=$(aws sts get-web-identity-token --region us-east-1 --audience https://tokens.example.com \

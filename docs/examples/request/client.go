@@ -11,7 +11,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 )
 
-// newClient returns an HTTP client that adds a token to each request. See docs/getting-tokens.md.
+// newClient returns an HTTP client that adds a token to each request. See docs/integrate/getting-tokens.md.
 func newClient(ctx context.Context) *http.Client {
 	signet := clientcredentials.Config{
 		ClientID: "orders", ClientSecret: os.Getenv("SIGNET_CLIENT_SECRET"),

@@ -1,5 +1,5 @@
 // Caches each token for 80% of its lifetime. It needs Node.js 18 or later, and no libraries. On your API
-// requests, set `authorization: "Bearer " + await accessToken()`. See docs/getting-tokens.md.
+// requests, set `authorization: "Bearer " + await accessToken()`. See docs/integrate/getting-tokens.md.
 let token;
 
 export function accessToken() {

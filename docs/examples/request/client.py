@@ -1,5 +1,5 @@
 # With Authlib and requests, call your API as in billing.get("https://billing.example.com/invoices").
-# See docs/getting-tokens.md.
+# See docs/integrate/getting-tokens.md.
 import os
 from authlib.integrations.requests_client import OAuth2Session
 

@@ -1,4 +1,4 @@
-# Save this as .github/workflows/deploy.yaml. See docs/workloads.md#github-actions.
+# Save this as .github/workflows/deploy.yaml. See docs/integrate/workloads.md#github-actions.
 on:
   push:
     branches: [main]

@@ -1,4 +1,4 @@
-# Add this job to .gitlab-ci.yml. Its image needs curl and jq. See docs/workloads.md#gitlab-cicd.
+# Add this job to .gitlab-ci.yml. Its image needs curl and jq. See docs/integrate/workloads.md#gitlab-cicd.
 deploy:
   id_tokens:
     ID_TOKEN:

@@ -1,4 +1,4 @@
-# Tests the client reports in docs/workloads.md#aws-iam-roles.
+# Tests the client reports in docs/integrate/workloads.md#aws-iam-roles.
 # The caller is a Lambda function with the IAM role reports.
 claims:
   iss: https://a1b2c3d4-5678-90ab-cdef-111122223333.tokens.sts.global.api.aws

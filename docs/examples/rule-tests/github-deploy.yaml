@@ -1,4 +1,4 @@
-# Tests the client deploy in docs/workloads.md#github-actions.
+# Tests the client deploy in docs/integrate/workloads.md#github-actions.
 # The caller is a job in the environment production, after a push to main.
 claims:
   iss: https://token.actions.githubusercontent.com

@@ -1,4 +1,4 @@
-# Tests the client ci in docs/workloads.md#tell-an-api-which-workload-calls.
+# Tests the client ci in docs/integrate/workloads.md#tell-an-api-which-workload-calls.
 # The caller is a pull request's job, because the client admits every job of the organization.
 claims:
   iss: https://token.actions.githubusercontent.com

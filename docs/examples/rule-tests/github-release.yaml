@@ -1,4 +1,4 @@
-# Tests the client release in docs/workloads.md#matching-workloads.
+# Tests the client release in docs/integrate/workloads.md#matching-workloads.
 # The caller is a job that runs after the tag v1.4.0 was pushed.
 claims:
   iss: https://token.actions.githubusercontent.com

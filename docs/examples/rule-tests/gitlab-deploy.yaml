@@ -1,4 +1,4 @@
-# Tests the client deploy in docs/workloads.md#gitlab-cicd.
+# Tests the client deploy in docs/integrate/workloads.md#gitlab-cicd.
 # The caller is a job on the protected branch main. GitLab sends IDs and ref_protected as strings.
 claims:
   iss: https://gitlab.com

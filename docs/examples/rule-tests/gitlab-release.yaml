@@ -1,4 +1,4 @@
-# Tests the client deploy in docs/workloads.md#gitlab-cicd, after you add ref_path to its rule.
+# Tests the client deploy in docs/integrate/workloads.md#gitlab-cicd, after you add ref_path to its rule.
 # The caller is a job on the protected tag v1.4.0.
 claims:
   iss: https://gitlab.com

@@ -1,4 +1,4 @@
-# Tests the client shop-pods in docs/workloads.md#tell-an-api-which-workload-calls.
+# Tests the client shop-pods in docs/integrate/workloads.md#tell-an-api-which-workload-calls.
 # The caller is any pod in the namespace shop.
 claims:
   iss: https://kubernetes.default.svc.cluster.local

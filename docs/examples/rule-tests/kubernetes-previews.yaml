@@ -1,4 +1,4 @@
-# Tests the client previews in docs/workloads.md#matching-workloads.
+# Tests the client previews in docs/integrate/workloads.md#matching-workloads.
 # The caller is a pod with the service account web, in the namespace preview-42.
 claims:
   iss: https://kubernetes.default.svc.cluster.local

@@ -1,4 +1,4 @@
-# Tests the client orders in docs/workloads.md.
+# Tests the client orders in docs/integrate/workloads.md.
 # The caller is a pod with the service account orders, in the namespace shop.
 claims:
   iss: https://kubernetes.default.svc.cluster.local

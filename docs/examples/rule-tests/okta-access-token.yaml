@@ -1,4 +1,4 @@
-# Tests the rule for Okta's access tokens in docs/users.md#settings-for-each-provider, with the
+# Tests the rule for Okta's access tokens in docs/integrate/identity-providers.md#settings-for-each-provider, with the
 # audience api://default, in a client portal that has the scopes orders:read and orders:write.
 # The caller is a member of the group staff.
 claims:

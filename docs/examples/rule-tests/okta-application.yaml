@@ -1,4 +1,4 @@
-# Tests the client portal in docs/users.md#1-register-the-identity-provider.
+# Tests the client portal in docs/integrate/identity-providers.md#1-register-the-identity-provider.
 # The caller is any user who is assigned to the application, with an ID token.
 claims:
   iss: https://acme.okta.com

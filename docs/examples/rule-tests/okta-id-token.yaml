@@ -1,4 +1,4 @@
-# Tests the client portal with the rule for Okta's ID tokens in docs/users.md#settings-for-each-provider.
+# Tests the client portal with the rule for Okta's ID tokens in docs/integrate/identity-providers.md#settings-for-each-provider.
 # The caller is a member of the group staff.
 claims:
   iss: https://acme.okta.com

@@ -1,5 +1,5 @@
 // Add this bean to an OAuth 2.0 resource server with Spring Security 6.5 or later. It checks no scope.
-// See docs/verifying.md.
+// See docs/integrate/verifying.md.
 @Bean
 JwtDecoder jwtDecoder() {
     NimbusJwtDecoder decoder = NimbusJwtDecoder.withJwkSetUri("https://tokens.example.com/.well-known/jwks.json")

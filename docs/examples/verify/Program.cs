@@ -1,4 +1,4 @@
-// Add these lines to an API with ASP.NET Core 7 or later (untested). They check no scope. See docs/verifying.md.
+// Add these lines to an API with ASP.NET Core 7 or later (untested). They check no scope. See docs/integrate/verifying.md.
 builder.Services.AddAuthentication(JwtBearerDefaults.AuthenticationScheme).AddJwtBearer(options =>
 {
     options.Authority = "https://tokens.example.com";

@@ -1,4 +1,4 @@
-// Verifies an access token with jose. It checks no scope. See docs/verifying.md.
+// Verifies an access token with jose. It checks no scope. See docs/integrate/verifying.md.
 import { createRemoteJWKSet, jwtVerify } from "jose";
 
 const keys = createRemoteJWKSet(new URL("https://tokens.example.com/.well-known/jwks.json"), { cacheMaxAge: 300_000 });

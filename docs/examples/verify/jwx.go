@@ -13,7 +13,7 @@ import (
 )
 
 // newVerifier returns a function that verifies an access token with jwx. It checks neither scope
-// nor typ, and blocks until it has read the JWKS. See docs/verifying.md.
+// nor typ, and blocks until it has read the JWKS. See docs/integrate/verifying.md.
 func newVerifier(ctx context.Context) (func(token string) (jwt.Token, error), error) {
 	const address = "https://tokens.example.com/.well-known/jwks.json"
 	cache, err := jwk.NewCache(ctx, httprc.NewClient())

@@ -13,7 +13,7 @@ import (
 )
 
 // newVerifier returns a function that verifies an access token with golang-jwt and keyfunc. It
-// checks no scope. See docs/verifying.md.
+// checks no scope. See docs/integrate/verifying.md.
 func newVerifier(ctx context.Context) (func(token string) (jwt.MapClaims, error), error) {
 	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment}}
 	keys, err := keyfunc.NewDefaultOverrideCtx(ctx, []string{"https://tokens.example.com/.well-known/jwks.json"},

@@ -11,7 +11,7 @@ import (
 )
 
 // newVerifier returns a function that verifies an access token with go-oidc. It checks neither
-// scope nor typ, and refreshes the JWKS only for an unknown kid. See docs/verifying.md.
+// scope nor typ, and refreshes the JWKS only for an unknown kid. See docs/integrate/verifying.md.
 func newVerifier(ctx context.Context) (func(token string) (*oidc.IDToken, error), error) {
 	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment}}
 	ctx = oidc.ClientContext(ctx, client)

@@ -1,5 +1,5 @@
 # Add these settings to a Django REST framework project with simplejwt. They check neither scope nor typ.
-# See docs/verifying.md.
+# See docs/integrate/verifying.md.
 REST_FRAMEWORK = {
     "DEFAULT_AUTHENTICATION_CLASSES": ["rest_framework_simplejwt.authentication.JWTStatelessUserAuthentication"],
     "DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticated"],  # otherwise a request needs no token

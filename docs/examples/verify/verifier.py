@@ -1,4 +1,4 @@
-# Verifies an access token with PyJWT. It checks no scope. See docs/verifying.md.
+# Verifies an access token with PyJWT. It checks no scope. See docs/integrate/verifying.md.
 # To accept certificate-bound tokens, pass the caller's certificate from getpeercert(binary_form=True).
 import jwt
 from base64 import urlsafe_b64encode

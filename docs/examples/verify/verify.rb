@@ -1,4 +1,4 @@
-# Verifies an access token with the jwt gem. It checks no scope. See docs/verifying.md.
+# Verifies an access token with the jwt gem. It checks no scope. See docs/integrate/verifying.md.
 require "jwt"
 require "open-uri"
 

@@ -124,7 +124,7 @@ func (o *operator) wantFindings(t *testing.T, a *auditor, label string, wantExit
 	return got
 }
 
-// upgrade follows docs/upgrading.md.
+// upgrade follows docs/operate/upgrade.md.
 func (o *operator) upgrade(t *testing.T) {
 	o.stack.Binary = harness.SignetBinary(t)
 	o.run(t, "vault", "init")
@@ -132,7 +132,7 @@ func (o *operator) upgrade(t *testing.T) {
 	o.run(t, "vault", "check")
 }
 
-// addHost follows "Add more hosts" in docs/production.md. The new replica takes only its
+// addHost follows "Add more hosts" in docs/deploy/production.md. The new replica takes only its
 // SecretID from the archive, because it needs addresses of its own on this machine.
 func (o *operator) addHost(t *testing.T) {
 	dir := filepath.Dir(o.stack.Config(0))
@@ -159,7 +159,7 @@ func (o *operator) addHost(t *testing.T) {
 	o.stack.StartSignet(t).WaitReady(t)
 }
 
-// rotateSecretIDs follows "Rotate the AppRole SecretID" in docs/vault-reference.md.
+// rotateSecretIDs follows "Rotate the AppRole SecretID" in docs/operate/vault.md.
 func (o *operator) rotateSecretIDs(t *testing.T) {
 	for _, flags := range [][]string{nil, {"--keeper"}} {
 		output := o.run(t, append([]string{"vault", "secret-id", "new"}, flags...)...).Output()
@@ -173,7 +173,7 @@ func (o *operator) rotateSecretIDs(t *testing.T) {
 	harness.Command{Stdin: wrappingToken}.Run(t, "vault", "secret-id", "unwrap", "--config", o.stack.Config(1)).Want(t, 0)
 }
 
-// revokeKey follows "Signing key compromise" in docs/incidents-signing-keys.md, after a rehearsal
+// revokeKey follows "Signing key compromise" in docs/incidents/signing-keys.md, after a rehearsal
 // and a manual rotation.
 func (o *operator) revokeKey(t *testing.T) {
 	kid := o.stack.Signet(0).KIDs(t)[0]
@@ -186,7 +186,7 @@ func (o *operator) revokeKey(t *testing.T) {
 }
 
 // recoverFromTheft follows steps 2 to 4 of "Stolen Vault credentials or compromised host" in
-// docs/incidents-vault-credentials.md.
+// docs/incidents/vault-credentials.md.
 func (o *operator) recoverFromTheft(t *testing.T) {
 	o.run(t, "vault", "secret-id", "revoke", "--logins", "--yes")
 	o.stack.Vault.Rotate(t, macKey)

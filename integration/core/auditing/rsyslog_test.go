@@ -38,7 +38,7 @@ func TestLongRsyslog(t *testing.T) {
 	records := append(a.copyRecords(t), batchRecords)
 
 	const slowRequests = "--margin=5m" // unlike a replica, the test waits for a busy Vault
-	setting := regexp.MustCompile("(?m)^\\| rsyslog \\| `(.*)`").FindStringSubmatch(doctest.Read(t, "docs/log-shipping.md").Text)
+	setting := regexp.MustCompile("(?m)^\\| rsyslog \\| `(.*)`").FindStringSubmatch(doctest.Read(t, "docs/audit/shipping.md").Text)
 	if setting == nil {
 		t.Fatal("the manual has no setting for rsyslog")
 	}

@@ -15,7 +15,7 @@ import (
 	"signet/testutil/realtest"
 )
 
-// The hosts of docs/nightly-audit.md.
+// The hosts of docs/audit/hosts.md.
 const (
 	auditHost   = "audit.example.com"
 	replicaHost = "app1"
@@ -25,7 +25,7 @@ const (
 // shippingTimeout leaves a busy machine time for rsyslog's longest pause between retries.
 const shippingTimeout = 3 * time.Minute
 
-// A site follows docs/nightly-audit.md. Each host is a directory with its own rsyslog process.
+// A site follows docs/audit/hosts.md. Each host is a directory with its own rsyslog process.
 // Nothing runs under systemd or as another user.
 type site struct {
 	guide    doctest.Page
@@ -46,8 +46,8 @@ func newSite(t *testing.T) *site {
 	probe := testutil.TempFile(t, "relp.conf", `module(load="omrelp") action(type="omfile" file="/dev/null")`)
 
 	s := &site{
-		guide:      doctest.Read(t, "docs/nightly-audit.md"),
-		auditing:   doctest.Read(t, "docs/audit.md"),
+		guide:      doctest.Read(t, "docs/audit/hosts.md"),
+		auditing:   doctest.Read(t, "docs/audit/using.md"),
 		dir:        t.TempDir(),
 		rsyslogd:   harness.NeedProgram(t, "rsyslog-relp", "/usr/sbin/rsyslogd", "-N1", "-f", probe),
 		running:    map[string]*harness.Child{},

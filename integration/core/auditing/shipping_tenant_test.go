@@ -11,7 +11,7 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestOpenBaoTenantNightlyAudit follows docs/nightly-audit.md as a tenant. The unit's run includes
+// TestOpenBaoTenantNightlyAudit follows docs/audit/hosts.md as a tenant. The unit's run includes
 // the ticket, whose policies can be checked only with the job's login in the root namespace.
 func TestOpenBaoTenantNightlyAudit(t *testing.T) {
 	harness.OnlyOnOpenBao(t)
@@ -24,7 +24,7 @@ func TestOpenBaoTenantNightlyAudit(t *testing.T) {
 	team.askVaultTeam(t, `vault namespace create org; vault namespace create -namespace=org team
 vault namespace create -namespace=org team2; vault secrets list -namespace=org/team2
 vault write cubbyhole/private a=b`)
-	message := doctest.Read(t, "docs/namespaces.md")
+	message := doctest.Read(t, "docs/deploy/shared-vault.md")
 	team.askVaultTeam(t, message.BlockWith(t, "X-Correlation-Id"))
 	reply := team.askVaultTeam(t, message.BlockWith(t, "sys/audit-hash"))
 	secretID := team.askVaultTeam(t, "vault unwrap -field=secret_id "+submatches(t, `wrapping_token: +(\S+)`, reply, 1)[0])

@@ -15,7 +15,7 @@ import (
 	"signet/testutil/realtest"
 )
 
-// jobWithFlags names the logs in the job's FLAGS, as docs/log-shipping.md does for undated paths.
+// jobWithFlags names the logs in the job's FLAGS, as docs/audit/shipping.md does for undated paths.
 const jobWithFlags = `touch /etc/signet/accepted
 echo 'FLAGS="--vault-log /srv/logs/recent/*/vault.* --records /srv/logs/recent/*/signet.* --audit-device file --accept /etc/signet/accepted"' > /etc/signet/reconcile
 `
@@ -31,7 +31,7 @@ type ownerSite struct {
 	stack *harness.Stack
 }
 
-// TestLongNightlyAuditOnHosts follows docs/nightly-audit.md and docs/audit.md with a real rsyslog
+// TestLongNightlyAuditOnHosts follows docs/audit/hosts.md and docs/audit/using.md with a real rsyslog
 // and logrotate, and disturbs the shipping in each way that the example must survive.
 func TestLongNightlyAuditOnHosts(t *testing.T) {
 	realtest.Long(t)
@@ -137,7 +137,7 @@ func (s *ownerSite) giveAndReplaceLogin(t *testing.T) {
 // prepareVault sets up Vault's directories, rotation and audit devices.
 func (s *ownerSite) prepareVault(t *testing.T) {
 	t.Helper()
-	guide := doctest.Read(t, "docs/vault.md").Section(t, "Audit devices")
+	guide := doctest.Read(t, "docs/deploy/vault.md").Section(t, "Audit devices")
 	s.vaultLog = s.path(vaultHost, "var/log/vault/audit.log")
 	s.run(t, vaultHost, "cp /usr/share/doc/signet/deploy/rsyslog/vault-logrotate.conf .\n"+
 		guide.BlockWith(t, "install -d", "-o vault -g vault ", "")+
@@ -241,7 +241,7 @@ func (s *ownerSite) recoverLostLines(t *testing.T, period string) {
 	// On a fast machine, the gap is within the default margin of the log's start or end.
 	s.runUnit(t, period+" --margin 100ms").Want(t, exitFindings, "broken_chain", "unsigned_record")
 
-	runbook := doctest.Read(t, "docs/operations.md").Section(t, "SignetReconcileFailed")
+	runbook := doctest.Read(t, "docs/operate/alerts.md").Section(t, "SignetReconcileFailed")
 	script := doctest.Replace(t, "restore.sh", doctest.Read(t, "docs/examples/audit/restore.sh").Text, "-g signet ", "")
 	for host, log := range map[string]string{replicaHost: "signet", vaultHost: "vault"} {
 		arguments := runbook.BlockWith(t, "restore.sh audit.example.com",

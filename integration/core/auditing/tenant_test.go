@@ -26,13 +26,13 @@ type tenant struct {
 	dir, issuer string
 }
 
-// TestOpenBaoTenant follows docs/namespaces.md from the ticket to the report. Until the
+// TestOpenBaoTenant follows docs/deploy/shared-vault.md from the ticket to the report. Until the
 // report is written, Signet gets no token from the root namespace.
 func TestOpenBaoTenant(t *testing.T) {
 	harness.OnlyOnOpenBao(t)
 	t.Parallel()
 	harness.NeedProgram(t, "jq", "jq")
-	guide := doctest.Read(t, "docs/namespaces.md")
+	guide := doctest.Read(t, "docs/deploy/shared-vault.md")
 	team := &tenant{vault: harness.NewVault(t), dir: t.TempDir(), issuer: "http://" + harness.FreeAddr(t)}
 	team.vault.EnableAudit(t)
 	harness.InstallVaultCommand(t, team.dir)

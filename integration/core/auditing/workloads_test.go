@@ -11,13 +11,13 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestWorkloadClaims runs the clients from docs/workloads.md. Their tokens must name the
+// TestWorkloadClaims runs the clients from docs/integrate/workloads.md. Their tokens must name the
 // workload, and pass the audit.
 func TestWorkloadClaims(t *testing.T) {
 	t.Parallel()
 	const github, cluster = "https://token.actions.githubusercontent.com", "https://kubernetes.default.svc.cluster.local"
 	key, jwks := harness.NewClusterKey(t)
-	_, entries, _ := strings.Cut(doctest.Read(t, "docs/workloads.md").BlockWith(t, "workload_claims:"), "clients:\n")
+	_, entries, _ := strings.Cut(doctest.Read(t, "docs/integrate/workloads.md").BlockWith(t, "workload_claims:"), "clients:\n")
 
 	stack := harness.New(t, &harness.Options{
 		Audit: true, Times: &steadyKeyTimes, LogLevel: "error", RetryOn503: true,

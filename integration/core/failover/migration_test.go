@@ -16,7 +16,7 @@ import (
 	"signet/testutil/realtest"
 )
 
-// redisMigration migrates data between Redis servers with the commands in docs/recovery.md.
+// redisMigration migrates data between Redis servers with the commands in docs/operate/recovery.md.
 type redisMigration struct {
 	from, to *node
 	commands []string // the documented code blocks, with these nodes' addresses
@@ -31,11 +31,11 @@ func newRedisMigration(t *testing.T, from, to *node) *redisMigration {
 		"redis-cli -h new.example.com", "redis-cli -p "+to.port, "new.example.com 6379", "127.0.0.1 "+to.port,
 	)
 	m := &redisMigration{from: from, to: to}
-	for _, block := range doctest.Read(t, "docs/recovery.md").Section(t, "Migrate Redis to another server").Blocks("sh") {
+	for _, block := range doctest.Read(t, "docs/operate/recovery.md").Section(t, "Migrate Redis to another server").Blocks("sh") {
 		m.commands = append(m.commands, addrReplacer.Replace(block))
 	}
 	if len(m.commands) != 3 {
-		t.Fatalf("docs/recovery.md has %d migration code blocks, want 3", len(m.commands))
+		t.Fatalf("docs/operate/recovery.md has %d migration code blocks, want 3", len(m.commands))
 	}
 	return m
 }
@@ -50,7 +50,7 @@ func (m *redisMigration) run(t *testing.T, n int) string {
 	return string(out)
 }
 
-// runAll runs the whole migration procedure, polling wherever docs/recovery.md tells the
+// runAll runs the whole migration procedure, polling wherever docs/operate/recovery.md tells the
 // operator to wait.
 func (m *redisMigration) runAll(t *testing.T) {
 	t.Helper()
@@ -90,7 +90,7 @@ func (l *sessionLoad) logOut() *revokedSession {
 	return nil
 }
 
-// TestLongRedisMigration follows docs/recovery.md to migrate to another Redis server while
+// TestLongRedisMigration follows docs/operate/recovery.md to migrate to another Redis server while
 // callers log in, refresh and log out. The migration must not lose any sessions. A logout
 // must take effect on every Signet replica, including a replica that still uses the old
 // Redis server.

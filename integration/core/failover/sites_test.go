@@ -85,7 +85,7 @@ func (l *sessionLoad) waitRefreshes(t *testing.T) {
 }
 
 // TestLongSites kills one site's Redis and Signet under load and promotes the other site's Redis
-// (see docs/multi-site.md). Every token request must succeed, no session may be lost, and a
+// (see docs/deploy/multi-site.md). Every token request must succeed, no session may be lost, and a
 // revocation must hold even though the other Redis never received it.
 func TestLongSites(t *testing.T) {
 	realtest.Long(t)

@@ -22,7 +22,7 @@ import (
 )
 
 // TestLongAlgorithmMigration changes the signing algorithm on two replicas that are serving
-// traffic, following the steps in docs/key-rotation.md. Every request must succeed, and an
+// traffic, following the steps in docs/operate/keys.md. Every request must succeed, and an
 // existing session must survive. Verifiers must accept every token, even if they cache the
 // JWKS for the maximum time allowed.
 func TestLongAlgorithmMigration(t *testing.T) {
@@ -148,13 +148,13 @@ func newAlgorithmMigration(t *testing.T) *algorithmMigration {
 var ringsSection = regexp.MustCompile(`(?m)^rings:\n((?:  - .*\n)+)`)
 
 // ringLines returns two lines for the rings section of the configuration. The first is the
-// existing ES256 ring. The second is the named ring as it appears in docs/key-rotation.md,
+// existing ES256 ring. The second is the named ring as it appears in docs/operate/keys.md,
 // with the timing settings of the existing ring.
 func (m *algorithmMigration) ringLines(t *testing.T, ring string) (oldRing, newRing string) {
 	t.Helper()
-	entry := regexp.MustCompile(`\{name: ` + ring + `, [^}]*`).FindString(doctest.Read(t, "docs/key-rotation.md").Text)
+	entry := regexp.MustCompile(`\{name: ` + ring + `, [^}]*`).FindString(doctest.Read(t, "docs/operate/keys.md").Text)
 	if entry == "" {
-		t.Fatalf("docs/key-rotation.md has no entry for %s", ring)
+		t.Fatalf("docs/operate/keys.md has no entry for %s", ring)
 	}
 	oldRing = string(ringsSection.FindSubmatch(testutil.ReadFile(t, m.stack.Config(0)))[1])
 	return oldRing, doctest.Replace(t, "rings", oldRing, "{name: signet-es256, algorithm: ES256", entry)

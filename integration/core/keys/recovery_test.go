@@ -21,7 +21,7 @@ import (
 )
 
 // A recoveryDrill is a deployment with two replicas, on which a test follows a procedure in
-// docs/recovery.md.
+// docs/operate/recovery.md.
 type recoveryDrill struct {
 	*harness.Stack
 	replicas []*harness.Signet

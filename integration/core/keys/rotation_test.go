@@ -76,7 +76,7 @@ func TestRotationInVault(t *testing.T) {
 }
 
 // rollingTimes makes the keepers rotate every eight seconds, which is close to the minimum
-// that configuration validation allows (see docs/configuration.md). Measured from a
+// that configuration validation allows (see docs/reference/signet-yaml.md). Measured from a
 // version's creation, the timeline is as follows (governing settings in parentheses):
 //   - at 8 s the keeper adds the next version (rotation_period);
 //   - at 13.2 s the next version starts signing (publish_delay);

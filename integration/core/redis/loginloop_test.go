@@ -87,7 +87,7 @@ func (l *loginLoop) run(t *testing.T) {
 	if now := l.storedBytes(t); now > full {
 		t.Errorf("refreshes grew the sessions from %v to %v bytes", full, now)
 	}
-	runbook := doctest.Read(t, "docs/operations.md").Section(t, "SignetRedisFilling")
+	runbook := doctest.Read(t, "docs/operate/alerts.md").Section(t, "SignetRedisFilling")
 	l.findAndRevoke(t, runbook)
 	freed := 1 - l.storedBytes(t)/full
 	t.Logf("the revocation freed %.0f%% of %v bytes", 100*freed, full)

@@ -76,7 +76,7 @@ func TestRequirePasswordProcedure(t *testing.T) {
 	replica := r.addReplica(t)
 	servers := []*redisServer{&r.redisServer, replica}
 
-	doctest.Read(t, "docs/redis.md").Section(t, "Require a password on a running server").Follow(t,
+	doctest.Read(t, "docs/deploy/redis.md").Section(t, "Require a password on a running server").Follow(t,
 		func(doctest.Page) {
 			r.editConfig(t, "insecure: true}", fmt.Sprintf("password: {file: %q}, insecure: true}", testutil.TempFile(t, "password", password)))
 			r.restartSignet(t)
@@ -165,7 +165,7 @@ func (r *usedRedis) rotate(t *testing.T, servers []*redisServer, user, save stri
 		for _, server := range servers {
 			for _, command := range commands {
 				if command == "ACL SAVE" && save == "" {
-					server.paste(t, doctest.Read(t, "docs/redis.md").Section(t, "Save a change").Commands(t))
+					server.paste(t, doctest.Read(t, "docs/deploy/redis.md").Section(t, "Save a change").Commands(t))
 					continue
 				}
 				server.enter(t, []string{command}, "ACL SAVE", save, "signet", user, "'", "", "NEW", hash(newPassword), "OLD", hash(password))
@@ -174,7 +174,7 @@ func (r *usedRedis) rotate(t *testing.T, servers []*redisServer, user, save stri
 		r.refresh(t)
 	}
 
-	doctest.Read(t, "docs/recovery.md").Section(t, "Rotate the Redis password").Follow(t,
+	doctest.Read(t, "docs/operate/recovery.md").Section(t, "Rotate the Redis password").Follow(t,
 		onEach,
 		func(doctest.Page) {
 			giveToSignet()
@@ -219,7 +219,7 @@ func TestMigrationProcedure(t *testing.T) {
 		testutil.PollUntil(t, time.Minute, "the step is done: "+commands, func() bool { return done(to.paste(t, local.Replace(commands))) })
 	}
 
-	doctest.Read(t, "docs/recovery.md").Section(t, "Migrate Redis to another server").Follow(t,
+	doctest.Read(t, "docs/operate/recovery.md").Section(t, "Migrate Redis to another server").Follow(t,
 		func(step doctest.Page) {
 			repeat(step.Commands(t), func(out string) bool { return strings.Contains(out, "master_link_status:up") })
 		},
@@ -238,7 +238,7 @@ func TestMigrationProcedure(t *testing.T) {
 		},
 		func(doctest.Page) {
 			paste := func(step doctest.Page) { to.paste(t, local.Replace(step.Commands(t))) }
-			doctest.Read(t, "docs/redis.md").Section(t, "Server settings").Follow(t,
+			doctest.Read(t, "docs/deploy/redis.md").Section(t, "Server settings").Follow(t,
 				paste, func(step doctest.Page) { repeat(step.Commands(t), hasAppendOnlyFile.MatchString) }, paste)
 		},
 	)

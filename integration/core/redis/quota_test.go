@@ -112,7 +112,7 @@ func TestSessionQuotaConfinesLoginLoop(t *testing.T) {
 	})
 	refresh(stack.Demo)
 
-	runbook := doctest.Read(t, "docs/operations.md").Section(t, "SignetSessionQuotaFilling")
+	runbook := doctest.Read(t, "docs/operate/alerts.md").Section(t, "SignetSessionQuotaFilling")
 	revoke := regexp.MustCompile("`signet (sessions revoke .*?) ID`").FindStringSubmatch(runbook.Text)
 	if revoke == nil {
 		t.Fatalf("the runbook revokes nothing:\n%s", runbook.Text)

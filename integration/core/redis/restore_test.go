@@ -12,7 +12,7 @@ import (
 	"signet/testutil/redistest"
 )
 
-// TestRestoreUnderSentinel follows the restore procedure in docs/recovery.md. The test
+// TestRestoreUnderSentinel follows the restore procedure in docs/operate/recovery.md. The test
 // first forces a failover so that the current primary is not the one named in the
 // configuration files. After the restore and a second failover, the session created before
 // the backup must be the only one left.

@@ -41,8 +41,8 @@ func TestGoldenSettings(t *testing.T) {
 	f.addSettings("signet.yaml vault.auth.", "{vault: {auth: {method: approle, %s}}}", parseConfig)
 	f.addSettings("clients.yaml clients[].secrets[].", "{clients: [{secrets: [{hash: x, %s}]}]}", parseClients)
 	f.addSettings("clients.yaml clients[].audiences[].", "{clients: [{audiences: [{audience: x, %s}]}]}", parseClients)
-	page := doctest.Read(t, "docs/configuration.md")
-	tables := page.Text + doctest.Read(t, "docs/clients-reference.md").Text
+	page := doctest.Read(t, "docs/reference/signet-yaml.md")
+	tables := page.Text + doctest.Read(t, "docs/reference/clients-yaml.md").Text
 
 	for _, row := range regexp.MustCompile("(?m)^\\| `([\\w.\\[\\]]+)` \\|[^|\n]+\\| `([^`]+)`[ ,]").FindAllStringSubmatch(tables, -1) {
 		for _, name := range []string{"signet.yaml " + row[1], "clients.yaml clients[]." + row[1]} {

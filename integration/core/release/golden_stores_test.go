@@ -21,11 +21,11 @@ import (
 
 var labelName = regexp.MustCompile(`[{,](\w+)="`)
 
-// metricRow matches a row of docs/metrics.md and captures the name, type and labels.
+// metricRow matches a row of docs/reference/metrics.md and captures the name, type and labels.
 var metricRow = regexp.MustCompile("(?m)^\\| `(signet_\\w+)` \\| (\\w+) \\|([^|]*)\\|")
 
 // compareMetrics compares the names, types and labels of Signet's own metrics with the golden
-// file. A scrape omits the metrics that have no series yet, so it also reads docs/metrics.md,
+// file. A scrape omits the metrics that have no series yet, so it also reads docs/reference/metrics.md,
 // which package server checks against the registered metrics.
 func compareMetrics(t *testing.T, text string) {
 	f := facts{}
@@ -48,7 +48,7 @@ func compareMetrics(t *testing.T, text string) {
 	}
 
 	maps.DeleteFunc(f, func(name string, _ []string) bool { return !strings.HasPrefix(name, "signet_") })
-	for _, row := range metricRow.FindAllStringSubmatch(doctest.Read(t, "docs/metrics.md").Text, -1) {
+	for _, row := range metricRow.FindAllStringSubmatch(doctest.Read(t, "docs/reference/metrics.md").Text, -1) {
 		f.add(row[1], row[2])
 		for _, label := range regexp.MustCompile(`\w+`).FindAllString(row[3], -1) {
 			f.add(row[1], "{"+label+"}")

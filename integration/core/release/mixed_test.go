@@ -216,7 +216,7 @@ func (i *installation) checkRevocations(t *testing.T, first, second replica) {
 	i.wantRevoked(t, second, client, access, refresh)
 
 	// Logging out a subject or a client also revokes its sessionless tokens, including any
-	// that are issued in the following second or two (see docs/api.md). Each logout
+	// that are issued in the following second or two (see docs/reference/api.md). Each logout
 	// therefore uses a different subject, and the client-wide logout comes last. SID,
 	// SUBJECT and CLIENT are placeholders.
 	for n, suffix := range []string{"/SID", "?subject=SUBJECT&client=CLIENT", "?subject=SUBJECT", "?client=CLIENT"} {

@@ -112,7 +112,7 @@ func newIsolationTest(t *testing.T, owner, neighbor *deployment) *isolationTest 
 	}
 	// In the second subtest, the owner has just revoked all of the demo client's sessions.
 	// New tokens are inactive for a second or two after such a revocation (see
-	// docs/api.md).
+	// docs/reference/api.md).
 	harness.Eventually(t, 20*time.Second, "tokens are active", func() bool {
 		i.access, i.refresh = i.ownerSignet.StartSession(t, owner.Demo, i.subject)
 		i.accessWithoutSession = i.ownerSignet.ClientCredentials(t, owner.Demo)

@@ -22,7 +22,7 @@ const (
 	allRequests = "JWKS, metadata, client_credentials, user token, login, refresh, introspection, revocation, session listing, /livez, /readyz"
 )
 
-// TestOutages checks the behavior described in docs/how-it-works.md#failure-modes, both for a
+// TestOutages checks the behavior described in docs/architecture.md#failure-modes, both for a
 // replica that is already running and for one that starts during the outage. Both replicas
 // must recover fully without a restart. A refresh token whose request failed with a 503
 // must still work afterward.

@@ -14,7 +14,7 @@ func TestAnotherSignerIsRevoked(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
 	harness.NeedProgram(t, "jq", "jq")
-	procedure := doctest.Read(t, "docs/incidents-vault-credentials.md").Section(t, "Another signer")
+	procedure := doctest.Read(t, "docs/incidents/vault-credentials.md").Section(t, "Another signer")
 	in := newInstallation(t)
 	in.initialize(t, false)
 	in.issueToken(t)

@@ -22,7 +22,7 @@ import (
 	"signet/integration/harness"
 )
 
-// extraProfiles extends the JWT profiles in docs/recipes/github.md. GitHub rejects JWTs
+// extraProfiles extends the JWT profiles in docs/integrate/third-parties.md. GitHub rejects JWTs
 // from the "too-long" profile, because a GitHub App's JWT may be valid for at most 10
 // minutes.
 const extraProfiles = `  - {name: too-long, key: github-app, imported: true, algorithm: RS256, ttl: 11m, claims: {iss: ` + gitHubAppClientID + `}}
@@ -37,7 +37,7 @@ const (
 // TestThirdPartyJWTs checks that GitHub and an OAuth token endpoint accept JWTs that are
 // signed with keys held in Vault. The JWTs for GitHub use an imported GitHub App key, and
 // those for the token endpoint use a key that `signet vault init` created. The test also
-// runs the commands in docs/recipes/github.md and docs/getting-tokens.md.
+// runs the commands in docs/integrate/third-parties.md and docs/integrate/getting-tokens.md.
 func TestThirdPartyJWTs(t *testing.T) {
 	appKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -45,7 +45,7 @@ func TestThirdPartyJWTs(t *testing.T) {
 	}
 	s := newPrivateStack(t, harness.Options{
 		EditConfig: func(config string) string {
-			return config + "jwts:\n" + docsCode(t, "recipes/github", "Define a JWT profile", "\njwts:\n") + extraProfiles
+			return config + "jwts:\n" + docsCode(t, "integrate/third-parties", "Define a JWT profile", "\njwts:\n") + extraProfiles
 		},
 		Clients: `  - {id: release, jwts: [release-bot, too-long, billing], assertions: [{issuer: prod-cluster, subject: "system:serviceaccount:shop:release"}]}
   - {id: invoices, grants: [client_credentials], audiences: ["https://billing.example.com"], assertions: [{issuer: prod-cluster, subject: "system:serviceaccount:shop:invoices"}]}
@@ -74,16 +74,16 @@ func TestThirdPartyJWTs(t *testing.T) {
 			net.ServeHTTP(w, r)
 		}))
 		defer server.Close()
-		gitHubCommands := docsCode(t, "recipes/github", "Request a JWT", "")
+		gitHubCommands := docsCode(t, "integrate/third-parties", "Request a JWT", "")
 		gitHubCommands = strings.ReplaceAll(gitHubCommands, "https://api.github.com", server.URL)
 		if out := s.runCommands(t, "release", gitHubCommands); !strings.Contains(out, gitHubToken) {
 			t.Errorf("GitHub App commands printed %s, want the token %s", out, gitHubToken)
 		}
-		accessTokenCommands := docsCode(t, "workloads", "Authenticate a workload", "")
+		accessTokenCommands := docsCode(t, "integrate/workloads", "Authenticate a workload", "")
 		if out := s.runCommands(t, "invoices", accessTokenCommands); !strings.Contains(out, `"access_token"`) {
 			t.Errorf("access token command printed %s, want an access token", out)
 		}
-		s.startTokenAgent(t, "invoices", docsCode(t, "getting-tokens", "Keep a token in a file", "signet token "))
+		s.startTokenAgent(t, "invoices", docsCode(t, "integrate/getting-tokens", "Keep a token in a file", "signet token "))
 	})
 	t.Run("private_key_jwt", func(t *testing.T) { s.testClientAssertion(t, s.startJWTAgent(t, "billing")) })
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // TestRotation rotates a key twice. During the first rotation, the JWKS mirror is updated
-// hourly, as docs/verifying.md recommends, and the fake cloud provider must accept
+// hourly, as docs/integrate/verifying.md recommends, and the fake cloud provider must accept
 // every token. During the second, the mirror is not updated, and Signet must raise an alarm
 // at least two hours before the provider rejects a token. The test runs in scaled-down
 // time; see [hour].

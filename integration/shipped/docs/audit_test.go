@@ -22,7 +22,7 @@ func TestFindingsReference(t *testing.T) {
 	for _, kind := range reconcile.Kinds {
 		want = append(want, string(kind))
 	}
-	checkReference(t, referenceRows(t, "audit-reference.md", "Findings"), want)
+	checkReference(t, referenceRows(t, "audit/reference.md", "Findings"), want)
 }
 
 // TestTraceVerdictsReference checks that the manual lists exactly the verdicts that `signet
@@ -30,7 +30,7 @@ func TestFindingsReference(t *testing.T) {
 // for that verdict.
 func TestTraceVerdictsReference(t *testing.T) {
 	t.Parallel()
-	rows := referenceRows(t, "audit-reference.md", "Trace verdicts")
+	rows := referenceRows(t, "audit/reference.md", "Trace verdicts")
 	var want []string
 	for verdict, headline := range trace.Headlines {
 		want = append(want, string(verdict))
@@ -41,7 +41,7 @@ func TestTraceVerdictsReference(t *testing.T) {
 	checkReference(t, rows, want)
 }
 
-// TestSessionEventsReference checks that sessions.md lists exactly the kinds of refresh
+// TestSessionEventsReference checks that integrate/sessions.md lists exactly the kinds of refresh
 // token events that a session store counts.
 func TestSessionEventsReference(t *testing.T) {
 	t.Parallel()
@@ -60,7 +60,7 @@ func TestSessionEventsReference(t *testing.T) {
 			want = append(want, series.GetLabel()[0].GetValue())
 		}
 	}
-	checkReference(t, referenceRows(t, "sessions.md", "Session events"), want)
+	checkReference(t, referenceRows(t, "integrate/sessions.md", "Session events"), want)
 }
 
 // referenceRows finds the section with the given title in page and parses its table. It

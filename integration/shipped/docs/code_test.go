@@ -14,7 +14,7 @@ var guaranteeRow = regexp.MustCompile("^\\| .+ \\| `(.+)` \\| `(.+)` \\|$")
 
 func TestGuaranteesNameExistingCode(t *testing.T) {
 	t.Parallel()
-	section := doctest.Read(t, "docs/code.md").Section(t, "Review the security guarantees")
+	section := doctest.Read(t, "docs/contributing/code.md").Section(t, "Review the security guarantees")
 	_, rest, _ := strings.Cut(section.Text, "---|\n")
 	table, _, _ := strings.Cut(rest, "\n\n")
 
@@ -50,7 +50,7 @@ func TestGuaranteesNameExistingCode(t *testing.T) {
 func TestCodeGuideNamesExistingPaths(t *testing.T) {
 	t.Parallel()
 	pattern := regexp.MustCompile("`([a-z]+/[\\w/]+(?:\\.(?:go|lua|yaml|acl))?)`")
-	paths := pattern.FindAllStringSubmatch(doctest.Read(t, "docs/code.md").Prose(), -1)
+	paths := pattern.FindAllStringSubmatch(doctest.Read(t, "docs/contributing/code.md").Prose(), -1)
 	if len(paths) == 0 {
 		t.Fatal("found no paths")
 	}

@@ -1,9 +1,7 @@
 package docs_test
 
 import (
-	"io/fs"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -15,15 +13,7 @@ import (
 // which treats # as an ordinary argument unless INTERACTIVE_COMMENTS is set.
 func TestShellExamplesHaveNoComments(t *testing.T) {
 	t.Parallel()
-	pages, err := fs.Glob(tree, "docs/*.md")
-	if err != nil || len(pages) == 0 {
-		t.Fatal(pages, err)
-	}
-	recipes, err := fs.Glob(tree, "docs/recipes/*.md")
-	if err != nil || len(recipes) == 0 {
-		t.Fatal(recipes, err)
-	}
-	for _, page := range slices.Concat(pages, recipes, []string{"README.md"}) {
+	for _, page := range append(manualPages(t), "README.md") {
 		for _, code := range doctest.Read(t, page).Blocks("", "sh") {
 			if comment := regexp.MustCompile(`(?m)^(.*\s)?#.*$`).FindString(code); comment != "" {
 				t.Errorf("%s: comment in a command block: %s", page, comment)
@@ -40,10 +30,10 @@ func TestIncidentCommandsWorkFromAnyDirectory(t *testing.T) {
 	relativeConfig := regexp.MustCompile(`--config [^/]`)
 	var code string
 	for _, path := range []string{
-		"docs/incidents.md",
-		"docs/incidents-signing-keys.md",
-		"docs/incidents-vault-credentials.md",
-		"docs/incidents-clients-and-users.md",
+		"docs/incidents/README.md",
+		"docs/incidents/signing-keys.md",
+		"docs/incidents/vault-credentials.md",
+		"docs/incidents/clients-and-users.md",
 	} {
 		code += strings.Join(doctest.Read(t, path).Blocks("", "sh"), "")
 	}

@@ -14,11 +14,11 @@ import (
 // libraries rather than by Signet's own code.
 var libraryVariables = []string{"GODEBUG", "GOMEMLIMIT", "HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"}
 
-// TestEnvironmentVariables checks that docs/configuration.md lists exactly the variables that
+// TestEnvironmentVariables checks that docs/reference/signet-yaml.md lists exactly the variables that
 // signet reads. A test in cmd/signet-dev does the same for that program.
 func TestEnvironmentVariables(t *testing.T) {
 	t.Parallel()
-	section := doctest.Read(t, "docs/configuration.md").Section(t, "Environment variables").Text
+	section := doctest.Read(t, "docs/reference/signet-yaml.md").Section(t, "Environment variables").Text
 	firstCells := regexp.MustCompile("(?m)^\\| `[A-Z][^|]*").FindAllString(section, -1)
 	documented := regexp.MustCompile(`\w+`).FindAllString(strings.Join(firstCells, ""), -1)
 	documented = slices.DeleteFunc(documented, func(name string) bool { return strings.HasPrefix(name, "SIGNET_DEV_") })

@@ -2,6 +2,7 @@ package docs_test
 
 import (
 	"io/fs"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -13,26 +14,17 @@ import (
 // every other page of the manual.
 func TestIndex(t *testing.T) {
 	t.Parallel()
-	const usersIndex = "docs/README.md"
-	forContributors := []string{"docs/code.md", "docs/releasing.md", "docs/writing-output.md"}
-	for _, pattern := range []string{"docs/*.md", "docs/*/*.md"} {
-		pages, err := fs.Glob(tree, pattern)
-		if err != nil || len(pages) == 0 {
-			t.Fatalf("%s: got %d pages, %v", pattern, len(pages), err)
+	for _, page := range manualPages(t) {
+		index := "docs/README.md"
+		if path.Dir(page) == "docs/contributing" {
+			index = "CONTRIBUTING.md"
 		}
-
-		for _, page := range pages {
-			index := usersIndex
-			if slices.Contains(forContributors, page) {
-				index = "CONTRIBUTING.md"
-			}
-			targets, err := linksIn(index)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if page != index && !slices.Contains(targets, page+"#") {
-				t.Errorf("%s does not link to %s", index, page)
-			}
+		targets, err := linksIn(index)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if page != index && !slices.Contains(targets, page+"#") {
+			t.Errorf("%s does not link to %s", index, page)
 		}
 	}
 }
@@ -44,8 +36,8 @@ func TestExamplesAreIndexed(t *testing.T) {
 	const index = "docs/examples/README.md"
 	targets := []string{index + "#"}
 	for _, page := range []string{
-		index, "docs/getting-tokens.md", "docs/verifying.md", "docs/workloads.md",
-		"docs/recipes/gateways.md", "docs/recipes/moving.md", "docs/recipes/mtls.md", "docs/recipes/dpop.md",
+		index, "docs/integrate/getting-tokens.md", "docs/integrate/verifying.md", "docs/integrate/workloads.md",
+		"docs/integrate/gateways.md", "docs/integrate/migration.md", "docs/integrate/mtls.md", "docs/integrate/dpop.md",
 	} {
 		links, err := linksIn(page)
 		if err != nil {
@@ -81,7 +73,7 @@ func TestGuidesLeadToProduction(t *testing.T) {
 			continue
 		}
 		paragraphs := strings.Split(strings.TrimSpace(previous.Text), "\n\n")
-		if previous.Name != "" && !strings.Contains(paragraphs[len(paragraphs)-1], match[0]) {
+		if previous.Name != "" && !strings.Contains(paragraphs[len(paragraphs)-1], path.Base(match[1])+")") {
 			t.Errorf("%s does not end with a link to %s", previous.Name, match[1])
 		}
 		previous = doctest.Read(t, "docs/"+match[1])

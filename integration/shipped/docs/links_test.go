@@ -18,18 +18,30 @@ var (
 	// link matches a Markdown link and captures its target.
 	link = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	// manualPage matches the path of a page in docs/, with an optional anchor.
-	manualPage = regexp.MustCompile(`docs/(recipes/)?[\w.-]+\.md(#[\w-]+)?`)
+	manualPage = regexp.MustCompile(`docs/([a-z]+/)?[\w.-]+\.md(#[\w-]+)?`)
 )
 
 // tree is the repository's file tree.
 var tree = os.DirFS("../../..")
+
+// manualPages returns the paths of all pages in docs/.
+func manualPages(t *testing.T) (pages []string) {
+	t.Helper()
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md"} {
+		matches, err := fs.Glob(tree, pattern)
+		if err != nil || len(matches) == 0 {
+			t.Fatalf("%s: got %d pages, %v", pattern, len(matches), err)
+		}
+		pages = append(pages, matches...)
+	}
+	return pages
+}
 
 // TestLinks checks that links point to existing files and anchors. It covers relative links
 // in Markdown files, as well as references to the manual in other files, such as Go code
 // and alerts.
 func TestLinks(t *testing.T) {
 	t.Parallel()
-	extensions := []string{".md", ".go", ".yaml", ".yml", ".json", ".sh", ".html", ".tmpl"}
 
 	anchors := map[string][]string{} // caches each file's anchors
 	err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -44,7 +56,9 @@ func TestLinks(t *testing.T) {
 			return nil
 		}
 
-		if !slices.Contains(extensions, path.Ext(name)) {
+		// Other files include what earlier releases recorded, which names those releases' pages.
+		shipped := strings.HasPrefix(name, "docs/") || strings.HasPrefix(name, "deploy/")
+		if !shipped && !slices.Contains([]string{".md", ".go", ".yml", ".sh", ".html"}, path.Ext(name)) {
 			return nil
 		}
 		targets, err := linksIn(name)

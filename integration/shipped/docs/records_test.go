@@ -11,7 +11,7 @@ import (
 // A file with another name would grow without limit, and never reach the audit host.
 func TestRecordsExampleIsRotatedAndShipped(t *testing.T) {
 	t.Parallel()
-	example := regexp.MustCompile(`(?m)^audit: \{.*file: ([^ ,}]+)`).FindStringSubmatch(doctest.Read(t, "docs/configuration.md").Text)
+	example := regexp.MustCompile(`(?m)^audit: \{.*file: ([^ ,}]+)`).FindStringSubmatch(doctest.Read(t, "docs/reference/signet-yaml.md").Text)
 	if example == nil {
 		t.Fatal("found no example of audit.file")
 	}

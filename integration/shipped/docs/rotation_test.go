@@ -12,11 +12,11 @@ import (
 	"signet/vaultkeys/lifecycle"
 )
 
-// TestRotationTimeline checks the table in key-rotation.md and the labels in key-rotation.svg
+// TestRotationTimeline checks the table in operate/keys.md and the labels in key-rotation.svg
 // against the times that package lifecycle gives for the default settings.
 func TestRotationTimeline(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/key-rotation.md")
+	page, err := os.ReadFile("../../../docs/operate/keys.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestRotationTimeline(t *testing.T) {
 			text = "+" + duration.Format(offset)
 		}
 		if row := fmt.Sprintf("\n| %d | %s | ", i+1, text); !strings.Contains(string(page), row) {
-			t.Errorf("key-rotation.md has no row %q", row)
+			t.Errorf("operate/keys.md has no row %q", row)
 		}
 		// The SVG encodes plus signs as &#43;.
 		if label := ">" + strings.ReplaceAll(text, "+", "&#43;") + "<"; !strings.Contains(string(svg), label) {

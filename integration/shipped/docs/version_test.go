@@ -1,7 +1,6 @@
 package docs_test
 
 import (
-	"io/fs"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,11 +12,7 @@ import (
 func TestManualNamesCurrentVersion(t *testing.T) {
 	t.Parallel()
 	want := strings.TrimSpace(doctest.Read(t, "VERSION").Text)
-	pages, err := fs.Glob(tree, "docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages = append(pages, "docs/examples/kubernetes/sidecar.yaml")
+	pages := append(manualPages(t), "docs/examples/kubernetes/sidecar.yaml")
 	artifact := regexp.MustCompile(`signet(?:-dev)?[:_-](\d+\.\d+\.\d+)`)
 	for _, page := range pages {
 		for _, match := range artifact.FindAllStringSubmatch(doctest.Read(t, page).Text, -1) {

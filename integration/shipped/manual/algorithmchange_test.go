@@ -29,7 +29,7 @@ func TestAlgorithmChange(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
 	c := newAlgorithmChange(t)
-	section := doctest.Read(t, "docs/key-rotation.md").WithIssuer(c.host.URL).Section(t, "Change the signing algorithm")
+	section := doctest.Read(t, "docs/operate/keys.md").WithIssuer(c.host.URL).Section(t, "Change the signing algorithm")
 	entry := regexp.MustCompile(`\{name: signet-es384, [^}]*`).FindString(section.BlockWith(t, "signet-es384"))
 	newRing := doctest.Replace(t, "rings", c.oldRing, "{name: signet-es256, algorithm: ES256", entry)
 	c.write(t, "old-token", c.host.ClientCredentials(t, c.Demo))
@@ -150,7 +150,7 @@ func (c *algorithmChange) audit(t *testing.T, command string, midnights []string
 // A new ring has the default max_ttl, so step 4 would lock out a client with a longer ttl.
 func TestAlgorithmChangeChecksLongLifetimes(t *testing.T) {
 	t.Parallel()
-	section := doctest.Read(t, "docs/key-rotation.md").Section(t, "Change the signing algorithm")
+	section := doctest.Read(t, "docs/operate/keys.md").Section(t, "Change the signing algorithm")
 	entry := regexp.MustCompile(`\{name: signet-es384, [^}]*`).FindString(section.BlockWith(t, "signet-es384"))
 	wantText(t, "step 2", section.Section(t, "Step 2: Add the new ring").Text, "`max_ttl`")
 	wantText(t, "step 4", section.Section(t, "Step 4: Move the clients").Text, "`signet serve --check`")

@@ -19,7 +19,7 @@ import (
 	"signet/testutil/expect"
 )
 
-// TestArchitectureFollowsOneToken compares each sample in docs/how-it-works.md with what one
+// TestArchitectureFollowsOneToken compares each sample in docs/architecture.md with what one
 // real token leaves behind, including the values that link the samples.
 func TestArchitectureFollowsOneToken(t *testing.T) {
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
@@ -47,7 +47,7 @@ func TestArchitectureFollowsOneToken(t *testing.T) {
 	entry := lastLineWith(t, string(testutil.ReadFile(t, vault.AuditLog(t))), fmt.Sprint(parseJSON(t, outcome)["request_id"]))
 	request := strings.SplitN(lastLineWith(t, requests.String(), jti), "\t", 3)
 
-	page := doctest.Read(t, "docs/how-it-works.md")
+	page := doctest.Read(t, "docs/architecture.md")
 	page.Text = doctest.Replace(t, page.Name, page.Text, `"batch": 12,`, batch)
 	shownHeader, shownClaims, _ := strings.Cut(page.BlockWith(t, `"alg"`), "\n")
 	shownRequest := strings.SplitN(page.BlockWith(t, "POST ", "X-Correlation-Id: ", ""), "\n", 3)

@@ -16,11 +16,11 @@ import (
 	"signet/testutil/expect"
 )
 
-// TestGrantFromAnotherDomain follows docs/token-exchange.md between two Signets. The partner's
+// TestGrantFromAnotherDomain follows docs/integrate/token-exchange.md between two Signets. The partner's
 // service gets its grant with the page's first example.
 func TestGrantFromAnotherDomain(t *testing.T) {
 	t.Parallel()
-	page := doctest.Read(t, "docs/token-exchange.md")
+	page := doctest.Read(t, "docs/integrate/token-exchange.md")
 	partner := harness.New(t, &harness.Options{RetryOn503: true})
 	caller := harness.NewClient(t, "partner-shop")
 	file := page.BlockWith(t, "- id: partner-shop", "https://tokens.partner.example", partner.Signet(0).URL, "sha256:...", caller.Hash)

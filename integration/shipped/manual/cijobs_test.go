@@ -19,12 +19,12 @@ import (
 	"signet/testutil/expect"
 )
 
-// TestGitHubActions runs the workflow step from docs/workloads.md. A fake server
+// TestGitHubActions runs the workflow step from docs/integrate/workloads.md. A fake server
 // stands in for the runner's OIDC endpoint. The job also matches the page's client for a
 // whole organization.
 func TestGitHubActions(t *testing.T) {
 	t.Parallel()
-	_, examples, _ := strings.Cut(doctest.Read(t, "docs/workloads.md").BlockWith(t, "workload_claims:"), "clients:\n")
+	_, examples, _ := strings.Cut(doctest.Read(t, "docs/integrate/workloads.md").BlockWith(t, "workload_claims:"), "clients:\n")
 	organization, _, _ := strings.Cut(examples, "  - id: shop-pods")
 	job := newCIJob(t, "GitHub Actions", "github-workflow.yaml", "https://token.actions.githubusercontent.com", organization)
 	runner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -44,7 +44,7 @@ func TestGitHubActions(t *testing.T) {
 		"ACTIONS_ID_TOKEN_REQUEST_URL="+runner.URL+"/idtoken?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request-token")
 }
 
-// TestGitLabCI runs the job script from docs/workloads.md, giving it an ID token like
+// TestGitLabCI runs the job script from docs/integrate/workloads.md, giving it an ID token like
 // GitLab's. The job also matches a client for its whole group.
 func TestGitLabCI(t *testing.T) {
 	t.Parallel()
@@ -60,7 +60,7 @@ func TestGitLabCI(t *testing.T) {
 	}))
 }
 
-// TestAWSRole runs the token request from docs/workloads.md. A shell function stands in
+// TestAWSRole runs the token request from docs/integrate/workloads.md. A shell function stands in
 // for the AWS CLI, and prints a token only if it is given Signet's issuer URL as the audience.
 func TestAWSRole(t *testing.T) {
 	t.Parallel()
@@ -82,7 +82,7 @@ func TestAWSRole(t *testing.T) {
 	expect.Equal[any](t, "sub", harness.Claims(t, response.AccessToken)["sub"], "reports")
 }
 
-// A ciJob is a CI job from docs/workloads.md, together with a Signet replica that
+// A ciJob is a CI job from docs/integrate/workloads.md, together with a Signet replica that
 // trusts the job's CI platform.
 type ciJob struct {
 	signet     *harness.Signet
@@ -92,14 +92,14 @@ type ciJob struct {
 }
 
 // newCIJob starts a stack with the clients.yaml example that appears under the given
-// heading in docs/workloads.md, and with otherClient. It adds a test key to the entry
+// heading in docs/integrate/workloads.md, and with otherClient. It adds a test key to the entry
 // for the CI platform's issuer. The job is the named example in docs/examples/request.
 func newCIJob(t *testing.T, heading, example, platform, otherClient string) ciJob {
 	t.Helper()
 	harness.NeedProgram(t, "curl", "curl")
 	harness.NeedProgram(t, "jq", "jq")
 	key, jwks := harness.NewClusterKey(t)
-	file := doctest.Read(t, "docs/workloads.md").Code(t, heading, 0, platform+`"`, platform+`", jwks: `+jwks)
+	file := doctest.Read(t, "docs/integrate/workloads.md").Code(t, heading, 0, platform+`"`, platform+`", jwks: `+jwks)
 	issuers, entries, _ := strings.Cut(file, "\nclients:\n")
 	signet := harness.New(t, &harness.Options{Clients: entries + otherClient + issuers + "\n"}).Signet(0)
 	definition := doctest.Read(t, "docs/examples/request/"+example).WithIssuer(signet.URL).Text

@@ -89,7 +89,7 @@ func TestDashboardIsNotGreenWithoutReplicas(t *testing.T) {
 	stack := harness.New(t, &harness.Options{Replicas: 2, Keeper: true})
 	stack.Signet(1).Stop(t)
 	harness.StartChild(t, "keeper", stack.Binary, "keeper", "--config", stack.Config(1))
-	config := testutil.TempFile(t, "prometheus.yml", doctest.Read(t, "docs/production.md").BlockWith(t, "scrape_configs",
+	config := testutil.TempFile(t, "prometheus.yml", doctest.Read(t, "docs/deploy/production.md").BlockWith(t, "scrape_configs",
 		"rule_files: [alerts.yaml]", "", "15s", "2s",
 		"signet-0.example.com:9090", strings.TrimPrefix(stack.Signet(0).OpsURL, "http://"),
 		"signet-1.example.com:9090", strings.TrimPrefix(stack.Signet(1).OpsURL, "http://")))

@@ -18,7 +18,7 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestDockerRun follows "Run with Docker" in docs/kubernetes.md. It disables TLS because it
+// TestDockerRun follows "Run with Docker" in docs/deploy/kubernetes.md. It disables TLS because it
 // uses the Vault and Redis services from docker-compose.yml in place of production servers.
 func TestDockerRun(t *testing.T) {
 	t.Parallel()
@@ -84,7 +84,7 @@ func TestDockerRun(t *testing.T) {
 // the given replacements.
 func dockerBlocks(t *testing.T, replacer *strings.Replacer) (blocks []string) {
 	t.Helper()
-	for _, block := range doctest.Read(t, "docs/kubernetes.md").Section(t, "Run with Docker").Blocks() {
+	for _, block := range doctest.Read(t, "docs/deploy/kubernetes.md").Section(t, "Run with Docker").Blocks() {
 		blocks = append(blocks, replacer.Replace(block))
 	}
 	if len(blocks) != 7 {

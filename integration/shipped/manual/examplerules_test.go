@@ -23,7 +23,7 @@ func TestCertificateExamplesRejectNeighbors(t *testing.T) {
 	cert, key := pemtest.Pair(t, "localhost")
 	listen := fmt.Sprintf("listen: {mtls: {address: %q, url: %q, cert: %q, key: %q}, ",
 		address, "https://"+address, testutil.TempFile(t, "tls.pem", cert), testutil.TempFile(t, "tls-key.pem", key))
-	mtls := doctest.Read(t, "docs/recipes/mtls.md")
+	mtls := doctest.Read(t, "docs/integrate/mtls.md")
 	_, entry, _ := strings.Cut(mtls.BlockWith(t, "- id: orders", "- id: orders", "- id: entry"), "clients:\n")
 	var term terminal
 	harness.New(t, &harness.Options{
@@ -61,7 +61,7 @@ func TestLoginClientRejectsOtherRequests(t *testing.T) {
 	login := harness.Client{ID: "login"}
 	stack := harness.New(t, &harness.Options{RetryOn503: true, BeforeServe: func(stack *harness.Stack) {
 		term := newTerminal(t, filepath.Dir(stack.CredentialsDir))
-		login.Secret = printedSecret(t, term.run(t, doctest.Read(t, "docs/login.md").BlockWith(t, "signet client ")))
+		login.Secret = printedSecret(t, term.run(t, doctest.Read(t, "docs/integrate/login.md").BlockWith(t, "signet client ")))
 	}})
 
 	for name, c := range map[string]struct {

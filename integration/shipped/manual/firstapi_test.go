@@ -14,8 +14,8 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestFirstIntegration follows docs/login.md against `make run`: a user logs in, and their
-// token passes a gateway, reaches an API and satisfies the example in docs/verifying.md.
+// TestFirstIntegration follows docs/integrate/login.md against `make run`: a user logs in, and their
+// token passes a gateway, reaches an API and satisfies the example in docs/integrate/verifying.md.
 func TestFirstIntegration(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"caddy", "curl", "jq"} {
@@ -35,7 +35,7 @@ func TestFirstIntegration(t *testing.T) {
 		"go run ./docs/examples/api", "exec "+shellword.Quote(harness.Build(t, "api-example", "./docs/examples/api")),
 		"exec caddy run", `XDG_CONFIG_HOME="$PWD" XDG_DATA_HOME="$PWD" exec caddy run`,
 	)
-	page := doctest.Read(t, "docs/login.md")
+	page := doctest.Read(t, "docs/integrate/login.md")
 	start := func(name, address, commands string) {
 		child := harness.StartChild(t, name, "sh", "-ec", "cd "+shellword.Quote(dir)+"\n"+local.Replace(commands))
 		harness.Eventually(t, time.Minute, name+" listens", func() bool {

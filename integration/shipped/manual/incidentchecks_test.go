@@ -18,10 +18,10 @@ func readIncidents(t *testing.T) doctest.Page {
 	t.Helper()
 	all := doctest.Page{Name: "the incident pages"}
 	for _, path := range []string{
-		"docs/incidents.md",
-		"docs/incidents-signing-keys.md",
-		"docs/incidents-vault-credentials.md",
-		"docs/incidents-clients-and-users.md",
+		"docs/incidents/README.md",
+		"docs/incidents/signing-keys.md",
+		"docs/incidents/vault-credentials.md",
+		"docs/incidents/clients-and-users.md",
 	} {
 		all.Text += doctest.Read(t, path).Text + "\n"
 	}
@@ -33,7 +33,7 @@ func checkClientsGetTokens(t *testing.T, procedure doctest.Page, term terminal, 
 	t.Helper()
 	wantText(t, procedure.Name, procedure.Text, "#"+clientsAnchor+")")
 
-	check := doctest.Read(t, "docs/incidents.md").WithIssuer(issuer).Section(t, "Check that clients get tokens")
+	check := doctest.Read(t, "docs/incidents/README.md").WithIssuer(issuer).Section(t, "Check that clients get tokens")
 	testutil.WriteIn(t, term.dir, "secret", client.Secret+"\n")
 	wantSamples(t, check, term.awaitOutput(t, check.BlockWith(t, "signet token", "orders", client.ID), "exit code 0"))
 }

@@ -28,7 +28,7 @@ var withoutRoot = strings.NewReplacer(
 	"sudo -E ", "", "sudo -u signet ", "", " -o signet", "", " -o redis", "", "sudo systemctl ", "true ",
 )
 
-// newGuidedHost returns a host whose Redis was set up by the commands in docs/redis.md.
+// newGuidedHost returns a host whose Redis was set up by the commands in docs/deploy/redis.md.
 func newGuidedHost(t *testing.T) *guidedHost {
 	t.Helper()
 	harness.NeedProgram(t, "redis-tools", "redis-cli", "--version")
@@ -43,7 +43,7 @@ func newGuidedHost(t *testing.T) *guidedHost {
 		testutil.WriteIn(t, h.user.dir, name+".pem", string(testutil.ReadFile(t, file)))
 	}
 
-	guide := doctest.Read(t, "docs/redis.md").Section(t, "TLS and ACL users")
+	guide := doctest.Read(t, "docs/deploy/redis.md").Section(t, "TLS and ACL users")
 	guide.Text = strings.ReplaceAll(withoutRoot.Replace(guide.Text), "/etc/redis", "redis")
 	setUp, _, _ := strings.Cut(guide.Commands(t), "REDISCLI_AUTH")
 	password := strings.Fields(h.user.run(t, setUp))[1]
@@ -78,7 +78,7 @@ func (h *guidedHost) screen(t *testing.T, commands string) string {
 // start follows "Start Signet" with the first client's secret.
 func (h *guidedHost) start(t *testing.T, secret string) {
 	t.Helper()
-	guide := h.section(t, "docs/install.md", "Start Signet")
+	guide := h.section(t, "docs/deploy/install.md", "Start Signet")
 	testutil.WriteIn(t, h.user.dir, "signet.yaml", withFreeOpsPort(t, h.read(t, "signet.yaml")))
 	h.user.start(t, "signet serve")
 	awaitToken(t, h.signet, harness.Client{ID: "app", Secret: secret})
@@ -91,10 +91,10 @@ func (h *guidedHost) start(t *testing.T, secret string) {
 func TestDocumentedInstallation(t *testing.T) {
 	t.Parallel()
 	h := newGuidedHost(t)
-	printed := strings.Fields(h.admin.run(t, h.section(t, "docs/vault.md", "Token for setup").Commands(t)))
+	printed := strings.Fields(h.admin.run(t, h.section(t, "docs/deploy/vault.md", "Token for setup").Commands(t)))
 	token := printed[len(printed)-1]
 
-	guide := h.section(t, "docs/install.md", "Install the first host")
+	guide := h.section(t, "docs/deploy/install.md", "Install the first host")
 	out := h.screen(t, guide.BlockWith(t, "signet init", "SETUP_TOKEN", token))
 	wantSamples(t, guide, out)
 	h.start(t, printedSecret(t, out))
@@ -102,12 +102,12 @@ func TestDocumentedInstallation(t *testing.T) {
 	operator := h.user.withVault(h.vault, token)
 	operator.run(t, "signet vault check") // fails if there is a finding
 
-	guide = h.section(t, "docs/production.md", "High availability")
+	guide = h.section(t, "docs/deploy/production.md", "High availability")
 	operator.run(t, "mkdir app2 keys1\n"+guide.BlockWith(t, "--host app2 |")+guide.BlockWith(t, "--for keeper"))
 	h.wantCheckPassed(t, "app2")
 	operator.run(t, "cd app2\n"+guide.BlockWith(t, "revoke", "FIRST_HOST", `"$(uname -n)" --yes`))
 
-	guide = h.section(t, "docs/clients.md", "Add a client for a new service")
+	guide = h.section(t, "docs/operate/clients.md", "Add a client for a new service")
 	out = h.screen(t, guide.BlockWith(t, "client add"))
 	wantSamples(t, guide, out)
 	orders := harness.Client{ID: "orders", Secret: printedSecret(t, out)}
@@ -119,12 +119,12 @@ func TestDocumentedInstallation(t *testing.T) {
 	operator.run(t, doctest.Read(t, vaultReference).BlockWith(t, "secret-id list", "app2", "app2 --yes"))
 }
 
-// TestDocumentedTicket follows docs/namespaces.md without a namespace or a Vault token. It then
+// TestDocumentedTicket follows docs/deploy/shared-vault.md without a namespace or a Vault token. It then
 // adds a second host and rotates that host's SecretID.
 func TestDocumentedTicket(t *testing.T) {
 	t.Parallel()
 	h := newGuidedHost(t)
-	guide := h.section(t, "docs/namespaces.md", "Set up Signet in a namespace")
+	guide := h.section(t, "docs/deploy/shared-vault.md", "Set up Signet in a namespace")
 	out := h.screen(t, guide.BlockWith(t, "> ticket.sh", "VAULT_NAMESPACE=org/team ", ""))
 	reply := h.admin.run(t, "sh ticket.sh")
 	roles := regexp.MustCompile(`role_id +(\S+)\n(?:.*\n)*?wrapping_token: +(\S+)`).FindAllStringSubmatch(reply, -1)
@@ -138,7 +138,7 @@ func TestDocumentedTicket(t *testing.T) {
 	h.wantCheckPassed(t, ".")
 	h.start(t, printedSecret(t, out))
 
-	guide = h.section(t, "docs/namespaces.md", "Add a host with a ticket")
+	guide = h.section(t, "docs/deploy/shared-vault.md", "Add a host with a ticket")
 	printed := h.user.run(t, "mkdir app2; exec 2>&1\n"+guide.BlockWith(t, "--ticket"))
 	request := regexp.MustCompile(`(?m)^ +vault write .*$`).FindString(printed)
 	if request == "" {

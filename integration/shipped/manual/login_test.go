@@ -90,7 +90,7 @@ func (l LoginService) send(t *testing.T, request loginRequest) (result loginResp
 // aliceForm holds the credentials of the login service's only user.
 const aliceForm = "name=alice&password=wonderland"
 
-// TestLoginService runs the example login service with the commands in docs/login.md.
+// TestLoginService runs the example login service with the commands in docs/integrate/login.md.
 func TestLoginService(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "curl", "curl")
@@ -177,12 +177,12 @@ func TestLoginService(t *testing.T) {
 	}
 }
 
-// TestLoginServiceRequiresProof gives the login service the settings in docs/recipes/dpop.md.
+// TestLoginServiceRequiresProof gives the login service the settings in docs/integrate/dpop.md.
 // Without the browser's key, a cookie must neither list nor log out the user's devices.
 func TestLoginServiceRequiresProof(t *testing.T) {
 	t.Parallel()
 	login := harness.NewClient(t, "login")
-	_, settings, _ := strings.Cut(doctest.Read(t, "docs/recipes/dpop.md").BlockWith(t, "dpop_urls:"), "- id: login\n")
+	_, settings, _ := strings.Cut(doctest.Read(t, "docs/integrate/dpop.md").BlockWith(t, "dpop_urls:"), "- id: login\n")
 	stack := harness.New(t, &harness.Options{Clients: `  - id: login
     secrets: ["` + login.Hash + `"]
     grants: [issue, refresh_token]
@@ -227,7 +227,7 @@ func TestLoginServiceRequiresProof(t *testing.T) {
 func checkLoginCommands(t *testing.T, service LoginService, shell []string) {
 	t.Helper()
 	cookies := filepath.Join(t.TempDir(), "cookies")
-	commands := doctest.Read(t, "docs/login.md").Code(t, loginSection, 1, ".devstack/cookies", cookies, "127.0.0.1:8090", service.Address)
+	commands := doctest.Read(t, "docs/integrate/login.md").Code(t, loginSection, 1, ".devstack/cookies", cookies, "127.0.0.1:8090", service.Address)
 	out := Paste(t, shell, commands)
 	if !regexp.MustCompile(`(?s)(\{"access_token":"\S+","expires_in":300\}.*){2}(\{\}.*){2}`).MatchString(out) {
 		t.Errorf("%s: want two tokens and two empty responses, got:\n%s", shell[0], out)

@@ -32,7 +32,7 @@ func TestLogoutRunbook(t *testing.T) {
 		"command": (*incident).logOutSlowly,
 		"by hand": func(in *incident, t *testing.T, between func()) {
 			t.Helper()
-			section := doctest.Read(t, "docs/vault-reference.md").Section(t, "Rotate the refresh token MAC key")
+			section := doctest.Read(t, "docs/operate/vault.md").Section(t, "Rotate the refresh token MAC key")
 			in.term.run(t, section.BlockWith(t, "/rotate"))
 			between()
 			in.term.run(t, section.BlockWith(t, "/config"))
@@ -45,7 +45,7 @@ func TestLogoutRunbook(t *testing.T) {
 			raised := map[string]int{"min_decryption_version": 2, "min_encryption_version": 2}
 			in.Vault.Must(t, http.MethodPost, "transit/keys/"+macKey+"/config", raised)
 
-			in.term.run(t, doctest.Read(t, "docs/upgrading.md").BlockWith(t, "vault write \"$KEY/trim"))
+			in.term.run(t, doctest.Read(t, "docs/operate/upgrade.md").BlockWith(t, "vault write \"$KEY/trim"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -21,9 +21,9 @@ func TestScrapeExample(t *testing.T) {
 	stack.Signet(1).ClientCredentials(t, stack.Demo)
 
 	dir, address := t.TempDir(), harness.FreeAddr(t)
-	page := doctest.Read(t, "docs/metrics.md")
+	page := doctest.Read(t, "docs/reference/metrics.md")
 	testutil.WriteIn(t, dir, "alerts.yaml", testutil.ReadFile(t, filepath.Join(testutil.Root(), "deploy/prometheus/alerts.yaml")))
-	config := testutil.WriteIn(t, dir, "prometheus.yml", doctest.Read(t, "docs/production.md").BlockWith(t, "scrape_configs", "15s", "2s",
+	config := testutil.WriteIn(t, dir, "prometheus.yml", doctest.Read(t, "docs/deploy/production.md").BlockWith(t, "scrape_configs", "15s", "2s",
 		"signet-0.example.com:9090", strings.TrimPrefix(stack.Signet(0).OpsURL, "http://"),
 		"signet-1.example.com:9090", strings.TrimPrefix(stack.Signet(1).OpsURL, "http://")))
 	child := harness.StartChild(t, "prometheus", prometheus,

@@ -10,7 +10,7 @@ import (
 )
 
 // TestREADME pastes commands into each shell and runs them against a devstack. The commands
-// come from README.md, docs/tour.md, docs/audit.md and the output of "make run".
+// come from README.md, docs/tutorial.md, docs/audit/using.md and the output of "make run".
 func TestREADME(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "jq", "jq")
@@ -21,7 +21,7 @@ func TestREADME(t *testing.T) {
 	commands := doctest.Read(t, "README.md").Commands(t) + doctest.Replace(t, tutorial.Name, tutorial.Commands(t), lastStep, "")
 	// The devstack has no audit host and no past days, so flags name its logs.
 	const vaultLog = `--vault-log "$SIGNET_VAULT_LOG"`
-	audit := doctest.Read(t, "docs/audit.md")
+	audit := doctest.Read(t, "docs/audit/using.md")
 	for _, command := range []string{
 		audit.BlockWith(t, "audit trace", "trace -", "trace - "+vaultLog),
 		audit.BlockWith(t, "audit tokens", "--month 2026-11", `--records "$SIGNET_RECORDS"`),
@@ -69,8 +69,8 @@ func TestDocs(t *testing.T) {
 	devstack := harness.StartDevstack(t)
 	binDir := t.TempDir()
 	harness.InstallVaultCommand(t, binDir)
-	commands := doctest.Read(t, "docs/vault.md").Section(t, "Token for setup").Commands(t) +
-		doctest.Read(t, "docs/vault-reference.md").Section(t, "Token for key management").Commands(t)
+	commands := doctest.Read(t, "docs/deploy/vault.md").Section(t, "Token for setup").Commands(t) +
+		doctest.Read(t, "docs/operate/vault.md").Section(t, "Token for key management").Commands(t)
 	environment := ". " + devstack.Dir + "/env\nVAULT_ADDR=$VAULT_ADDR/\nPATH=" + binDir + ":$PATH\n"
 	ForEachShell(t, func(t *testing.T, shell []string) {
 		out := Paste(t, shell, environment+commands)

@@ -73,7 +73,7 @@ func TestRequirepassRunbook(t *testing.T) {
 	)
 
 	// The Sentinels' own password changes as a named user's does, with one more command.
-	rotation := doctest.Read(t, "docs/recovery.md").Section(t, "Rotate the Redis password")
+	rotation := doctest.Read(t, "docs/operate/recovery.md").Section(t, "Rotate the Redis password")
 	hash := func(s string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(s))) }
 	known := oldPassword
 	forSentinels := func(step doctest.Page) {
@@ -162,7 +162,7 @@ func TestRequirepassRunbookSavesOrSaysSo(t *testing.T) {
 
 func requirepassSteps(t *testing.T) doctest.Page {
 	t.Helper()
-	return doctest.Read(t, "docs/recovery.md").Section(t, "Redis with only requirepass")
+	return doctest.Read(t, "docs/operate/recovery.md").Section(t, "Redis with only requirepass")
 }
 
 // pasteOnHost runs a step of the password's rotation on a server's host, and reports whether it

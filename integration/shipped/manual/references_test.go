@@ -30,7 +30,7 @@ func runReferenceExamples(t *testing.T, section doctest.Page, run func(commands 
 	}
 }
 
-// clusterIssuer returns the issuers list to which the rules in clients-reference.md refer.
+// clusterIssuer returns the issuers list to which the rules in reference/clients-yaml.md refer.
 func clusterIssuer(jwks string) string {
 	return `issuers: [{name: cluster, issuer: "https://kubernetes.default.svc.cluster.local", jwks: ` + jwks + "}]\n"
 }
@@ -40,11 +40,11 @@ func clientWith(id, settings string) string {
 	return "  - id: " + id + strings.ReplaceAll("\n"+strings.TrimSpace(settings), "\n", "\n    ") + "\n"
 }
 
-// TestReferenceRequests pastes the requests of api.md into each shell.
+// TestReferenceRequests pastes the requests of reference/api.md into each shell.
 func TestReferenceRequests(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "curl", "curl")
-	api := doctest.Read(t, "docs/api.md")
+	api := doctest.Read(t, "docs/reference/api.md")
 	orders, login := harness.NewClient(t, "orders"), harness.NewClient(t, "login")
 	entries := fmt.Sprintf(`
   - {id: orders, secrets: [%q], grants: [client_credentials], audiences: [https://billing.example.com], scopes: ["billing:read"], ttl: 5m}
@@ -73,10 +73,10 @@ func TestReferenceRequests(t *testing.T) {
 }
 
 // newReferenceSite returns a terminal in a directory that has the complete signet.yaml of
-// configuration.md and one client.
+// reference/signet-yaml.md and one client.
 func newReferenceSite(t *testing.T) terminal {
 	t.Helper()
-	config := doctest.Read(t, "docs/configuration.md").Code(t, "signet.yaml", 0, "/etc/signet/credentials/", "")
+	config := doctest.Read(t, "docs/reference/signet-yaml.md").Code(t, "signet.yaml", 0, "/etc/signet/credentials/", "")
 	entry := clientWith("orders", fmt.Sprintf(`
 grants: [client_credentials]
 audiences: [https://api.example.com]
@@ -91,7 +91,7 @@ secrets: [%q]`, harness.NewClient(t, "orders").Hash))
 	return newTerminal(t, dir)
 }
 
-// TestReferenceCommands runs the commands of configuration.md, which need only the two files.
+// TestReferenceCommands runs the commands of reference/signet-yaml.md, which need only the two files.
 func TestReferenceCommands(t *testing.T) {
 	t.Parallel()
 	// These sections show the output after an edit.
@@ -102,7 +102,7 @@ func TestReferenceCommands(t *testing.T) {
 		"Validate the configuration": {"signet.yaml", "tls: {}\n", "tls: {}\ntokens: {ttl: 300}\n", 3},
 	}
 
-	page := doctest.Read(t, "docs/configuration.md")
+	page := doctest.Read(t, "docs/reference/signet-yaml.md")
 
 	for _, title := range page.Topics() {
 		section := page.Section(t, title)
@@ -124,10 +124,10 @@ func TestReferenceCommands(t *testing.T) {
 	}
 }
 
-// Each YAML example in clients-reference.md is a part of a client's entry.
+// Each YAML example in reference/clients-yaml.md is a part of a client's entry.
 func TestReferenceClientRulesLoad(t *testing.T) {
 	t.Parallel()
-	blocks := doctest.Read(t, "docs/clients-reference.md").Blocks("yaml")
+	blocks := doctest.Read(t, "docs/reference/clients-yaml.md").Blocks("yaml")
 	if len(blocks) == 0 {
 		t.Fatal("found no examples")
 	}
@@ -152,7 +152,7 @@ func TestReferenceClaimRulesMatchWorkload(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "curl", "curl")
 	key, jwks := harness.NewClusterKey(t)
-	rules := doctest.Read(t, "docs/clients-reference.md").Code(t, "Matching claims", 0)
+	rules := doctest.Read(t, "docs/reference/clients-yaml.md").Code(t, "Matching claims", 0)
 	entry := clientWith("jobs", rules+"grants: [client_credentials]\naudiences: [https://api.example.com]")
 	signet := harness.New(t, &harness.Options{RetryOn503: true, Clients: "\n" + entry + clusterIssuer(jwks)}).Signet(0)
 

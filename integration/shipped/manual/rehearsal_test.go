@@ -21,7 +21,7 @@ func TestRehearsal(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "coreutils", "base64")
 	harness.OnlyOn(t, harness.Process)
-	section := doctest.Read(t, "docs/nightly-audit.md").Section(t, "Rehearse a finding")
+	section := doctest.Read(t, "docs/audit/hosts.md").Section(t, "Rehearse a finding")
 	section.Text = withoutRoot.Replace(section.Text)
 	stack := harness.New(t, &harness.Options{
 		Audit:      true,
@@ -83,7 +83,7 @@ func TestRehearsal(t *testing.T) {
 func TestRehearsalSignsNoToken(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "coreutils", "base64")
-	sign := doctest.Read(t, "docs/nightly-audit.md").Section(t, "Rehearse a finding").BlockWith(t, "vault write")
+	sign := doctest.Read(t, "docs/audit/hosts.md").Section(t, "Rehearse a finding").BlockWith(t, "vault write")
 	dir := t.TempDir()
 
 	RunShell(t, dir, `vault() { echo "$@" > arguments; }`+"\n"+sign)

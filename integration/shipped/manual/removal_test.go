@@ -13,7 +13,7 @@ import (
 	"signet/testutil/doctest"
 )
 
-// TestDocumentedRemoval removes the deployment "signet" as docs/removal.md describes. Nothing of
+// TestDocumentedRemoval removes the deployment "signet" as docs/operate/removal.md describes. Nothing of
 // it may remain, and "signet-staging" must keep its keys, its sessions and a clean audit.
 func TestDocumentedRemoval(t *testing.T) {
 	t.Parallel()
@@ -38,7 +38,7 @@ func TestDocumentedRemoval(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	page := doctest.Read(t, "docs/removal.md").WithIssuer(removed.Signet(0).URL)
+	page := doctest.Read(t, "docs/operate/removal.md").WithIssuer(removed.Signet(0).URL)
 	term := newTerminal(t, filepath.Dir(removed.Config(0))).withVault(vault, vault.RootToken)
 	testutil.WriteIn(t, term.dir, "signet.yaml", testutil.ReadFile(t, removed.Config(0)))
 	if jwks := term.run(t, page.Section(t, "Stop the deployment").Commands(t)+"\ncat jwks.json"); !strings.Contains(jwks, harness.KID(t, token)) {
@@ -46,7 +46,7 @@ func TestDocumentedRemoval(t *testing.T) {
 	}
 	removed.Signet(0).Stop(t)
 	commands := page.Section(t, "Delete it from Vault").Commands(t) + "\n" + page.Section(t, "Delete it from Redis").Commands(t)
-	term.run(t, doctest.Replace(t, "docs/removal.md", commands, "--logins", "--logins --yes", "redis-cli", "redis-cli -u redis://"+staging.Redis.Addr))
+	term.run(t, doctest.Replace(t, "docs/operate/removal.md", commands, "--logins", "--logins --yes", "redis-cli", "redis-cli -u redis://"+staging.Redis.Addr))
 
 	if got := vaultInventory(t, vault); !slices.Equal(got, before) {
 		t.Errorf("Vault holds\n%s\nwant what it held before the installation:\n%s", strings.Join(got, "\n"), strings.Join(before, "\n"))

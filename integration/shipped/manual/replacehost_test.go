@@ -22,12 +22,12 @@ func TestReplaceFirstHost(t *testing.T) {
 	lost := f.credentials(t, "app1/credentials", "app1/keeper")
 	f.lose(t, "app1")
 
-	runbook := f.section(t, "docs/recovery.md", "Replace a host")
+	runbook := f.section(t, "docs/operate/recovery.md", "Replace a host")
 	for _, step := range inPageOrder(t, runbook, []pageAction{
 		{"Revoke the lost host's", func() {
 			f.on("app2").run(t, confirmed(runbook.BlockWith(t, "--for HOST", "HOST", `"$(uname -n)"`)))
 		}},
-		{"(production.md#add-more-hosts)", func() {
+		{"(../deploy/production.md#add-more-hosts)", func() {
 			f.add(t, "app2", "app3")
 			f.serve(t, "app3", f.signet.URL)
 		}},
@@ -54,7 +54,7 @@ func TestRestoreHostFromBackup(t *testing.T) {
 			f.user.run(t, "cp -Rp "+source+" new")
 			f.lose(t, "app1")
 			f.lose(t, "app2")
-			runbook, host := f.section(t, "docs/recovery.md", "Replace a host"), f.on("new")
+			runbook, host := f.section(t, "docs/operate/recovery.md", "Replace a host"), f.on("new")
 
 			host.run(t, runbook.BlockWith(t, "--credentials-dir"))
 			revoke := runbook.BlockWith(t, "--for HOST")
@@ -87,10 +87,10 @@ type fleet struct {
 func newFleet(t *testing.T) *fleet {
 	t.Helper()
 	f := &fleet{guidedHost: newGuidedHost(t)}
-	printed := strings.Fields(f.admin.run(t, f.section(t, "docs/vault.md", "Token for setup").Commands(t)))
+	printed := strings.Fields(f.admin.run(t, f.section(t, "docs/deploy/vault.md", "Token for setup").Commands(t)))
 	f.setupToken = printed[len(printed)-1]
 
-	guide := f.section(t, "docs/install.md", "Install the first host")
+	guide := f.section(t, "docs/deploy/install.md", "Install the first host")
 	out := f.user.run(t, guide.BlockWith(t, "signet init", "SETUP_TOKEN", f.setupToken, "--dir .", "--dir app1"))
 	f.client = harness.Client{ID: "app", Secret: printedSecret(t, out)}
 
@@ -117,7 +117,7 @@ func (f *fleet) on(host string) terminal {
 // add follows "Add more hosts" on an existing host.
 func (f *fleet) add(t *testing.T, existing, added string) {
 	t.Helper()
-	guide := f.section(t, "docs/production.md", "Add more hosts")
+	guide := f.section(t, "docs/deploy/production.md", "Add more hosts")
 	f.user.run(t, "mkdir "+added)
 	f.on(existing).run(t, guide.BlockWith(t, "--for replica", "ssh app2", "ssh ../app2", "app2", added))
 }
@@ -132,7 +132,7 @@ func (f *fleet) lose(t *testing.T, host string) {
 // addKeeper follows "Replace the only keeper" up to the restart.
 func (f *fleet) addKeeper(t *testing.T, host string) {
 	t.Helper()
-	runbook := f.section(t, "docs/incidents-vault-credentials.md", "Replace the only keeper")
+	runbook := f.section(t, "docs/incidents/vault-credentials.md", "Replace the only keeper")
 	testutil.WriteIn(t, f.on(host).dir, "signet.yaml", f.read(t, host+"/signet.yaml")+runbook.BlockWith(t, "keeper:"))
 	f.on(host).run(t, runbook.BlockWith(t, "signet vault init"))
 }

@@ -86,13 +86,13 @@ func (s *requestStack) clientEntries(t *testing.T) string {
 	s.oktaKey, oktaJWKS = harness.NewClusterKey(t)
 	// To send claims with a refresh request, the client needs the issue grant and must list
 	// those claims by name.
-	users := doctest.Read(t, "docs/users.md").BlockWith(t, "- id: portal", exampleOkta+`"`, exampleOkta+`", jwks: `+oktaJWKS,
+	users := doctest.Read(t, "docs/integrate/identity-providers.md").BlockWith(t, "- id: portal", exampleOkta+`"`, exampleOkta+`", jwks: `+oktaJWKS,
 		"grants: [", "grants: [issue, ", "claims: [", "claims: [amr, ")
 	issuers, portal, _ := strings.Cut(regexp.MustCompile(`sha256:[\w-]+`).ReplaceAllString(users, hash("portal")), "clients:\n")
 	// Another default audience shows that the documented request selects its own.
-	_, shop, _ := strings.Cut(doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "- id: shop", "sha256:...", hash("shop"),
+	_, shop, _ := strings.Cut(doctest.Read(t, "docs/integrate/token-exchange.md").BlockWith(t, "- id: shop", "sha256:...", hash("shop"),
 		"billing:read", "profile", "audiences: [", "audiences: [https://shop.example.com, "), "clients:\n")
-	page := doctest.Read(t, "docs/token-exchange.md")
+	page := doctest.Read(t, "docs/integrate/token-exchange.md")
 	agents := page.BlockWith(t, "- id: agent", "sha256:...", hash("agent")) + page.BlockWith(t, "- id: assistant", "sha256:...", hash("assistant"))
 	return portal + shop + agents + fmt.Sprintf(`
   - {id: agent-login, secrets: [%q], grants: [issue], subjects: ["user:*"], audiences: [https://agent.example.com], claims: [authorization_details]}
@@ -108,10 +108,10 @@ func (s *requestStack) createClients(t *testing.T) {
 	testutil.WriteIn(t, s.term.dir, "pki-ca.pem", ca.PEM())
 	testutil.WriteIn(t, s.term.dir, "orders.pem", certificate.PEM())
 	testutil.WriteIn(t, s.term.dir, "orders-key.pem", certificate.KeyPEM(t))
-	s.term.run(t, doctest.Read(t, "docs/recipes/mtls.md").BlockWith(t, "signet client "))
-	s.secrets["login"] = printedSecret(t, s.term.run(t, doctest.Read(t, "docs/login.md").BlockWith(t, "signet client ")))
+	s.term.run(t, doctest.Read(t, "docs/integrate/mtls.md").BlockWith(t, "signet client "))
+	s.secrets["login"] = printedSecret(t, s.term.run(t, doctest.Read(t, "docs/integrate/login.md").BlockWith(t, "signet client ")))
 	// The mutual TLS recipe has already used the ID "orders".
-	command := doctest.Read(t, "docs/getting-tokens.md").BlockWith(t, "signet client ", " orders ", " invoices ")
+	command := doctest.Read(t, "docs/integrate/getting-tokens.md").BlockWith(t, "signet client ", " orders ", " invoices ")
 	s.secrets["invoices"] = printedSecret(t, s.term.run(t, command))
 }
 
@@ -153,7 +153,7 @@ func (s *requestStack) testClientSecret(t *testing.T) {
 }
 
 func (s *requestStack) testMutualTLS(t *testing.T) {
-	const page = "docs/recipes/mtls.md"
+	const page = "docs/integrate/mtls.md"
 	resp := s.curl(t, doctest.Read(t, page).BlockWith(t, "curl ", "https://mtls.tokens.example.com", s.mtlsURL, "curl ", "curl --cacert server-ca.pem "))
 	s.wantToken(t, resp.String(t, "access_token"), ordersClaims)
 	out := s.term.run(t, doctest.Read(t, page).BlockWith(t, "signet token ", doctest.ExampleIssuer, s.Signet(0).URL, "signet token ", "signet token --ca-cert server-ca.pem "))
@@ -162,19 +162,19 @@ func (s *requestStack) testMutualTLS(t *testing.T) {
 
 func (s *requestStack) testLoginService(t *testing.T) {
 	login := harness.Client{ID: "login", Secret: s.secrets["login"]}
-	session := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, `"refresh": true`, "SECRET", login.Secret))
+	session := s.curl(t, doctest.Read(t, "docs/integrate/login.md").BlockWith(t, `"refresh": true`, "SECRET", login.Secret))
 	s.wantToken(t, session.String(t, "access_token"), `{"sub": "user:alice", "scope": "orders:read", "tenant": "acme"}`)
 	replace := []string{"SECRET", login.Secret, "sgr_...", session.String(t, "refresh_token")}
-	if sub := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, "/oauth2/introspect", replace...)).String(t, "sub"); sub != "user:alice" {
+	if sub := s.curl(t, doctest.Read(t, "docs/integrate/login.md").BlockWith(t, "/oauth2/introspect", replace...)).String(t, "sub"); sub != "user:alice" {
 		t.Errorf("introspection: got sub %q, want user:alice", sub)
 	}
-	resp := s.curl(t, doctest.Read(t, "docs/login.md").BlockWith(t, `{"refresh_token"`, replace...))
+	resp := s.curl(t, doctest.Read(t, "docs/integrate/login.md").BlockWith(t, `{"refresh_token"`, replace...))
 	s.wantToken(t, resp.String(t, "access_token"), `{"sub": "user:alice", "aud": "https://api.example.com", "tenant": "acme"}`)
 	s.Signet(0).Refresh(t, login, resp.String(t, "refresh_token")).Want(t, http.StatusOK)
 }
 
 func (s *requestStack) testIdentityProvider(t *testing.T) {
-	const page = "docs/users.md"
+	const page = "docs/integrate/identity-providers.md"
 	now := time.Now().Unix()
 	testutil.WriteIn(t, s.term.dir, "id.jwt", harness.SignJWT(t, s.oktaKey, map[string]any{
 		"iss": exampleOkta, "sub": "00u1", "aud": "0oa1portal", "groups": []string{"staff"}, "iat": now, "exp": now + 600,
@@ -194,8 +194,8 @@ func (s *requestStack) testIdentityProvider(t *testing.T) {
 func (s *requestStack) testTokenExchange(t *testing.T) {
 	access, _ := s.Signet(0).StartSession(t, s.Demo, "user:bob")
 	testutil.WriteIn(t, s.term.dir, "user.jwt", access)
-	resp := s.curl(t, doctest.Read(t, "docs/token-exchange.md").BlockWith(t, "subject_token@user.jwt", "SECRET", s.secrets["shop"]))
-	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, "docs/token-exchange.md").BlockWith(t, `"user:bob"`, ", ...", ""))
+	resp := s.curl(t, doctest.Read(t, "docs/integrate/token-exchange.md").BlockWith(t, "subject_token@user.jwt", "SECRET", s.secrets["shop"]))
+	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, "docs/integrate/token-exchange.md").BlockWith(t, `"user:bob"`, ", ...", ""))
 }
 
 // testMCPServer sends the request of the official MCP SDKs, which name the server's whole URL
@@ -210,10 +210,10 @@ func (s *requestStack) testMCPServer(t *testing.T) {
 }
 
 // testAgent issues a token for the assistant client, which then exchanges the token as
-// described in docs/token-exchange.md.
+// described in docs/integrate/token-exchange.md.
 func (s *requestStack) testAgent(t *testing.T) {
 	const (
-		page    = "docs/token-exchange.md"
+		page    = "docs/integrate/token-exchange.md"
 		details = `[{"type": "vault:path_access", "path": "secret/data/shared/foo", "capabilities": ["read"]}]`
 	)
 	token := s.curl(t, doctest.Read(t, page).BlockWith(t, "login:SECRET", "login:SECRET", "agent-login:"+s.secrets["agent-login"])).String(t, "access_token")
@@ -221,7 +221,7 @@ func (s *requestStack) testAgent(t *testing.T) {
 
 	exchange := doctest.Read(t, page).BlockWith(t, "subject_token@user.jwt",
 		"shop:SECRET", "assistant:"+s.secrets["assistant"], "user.jwt", testutil.TempFile(t, "user.jwt", token), billingAudience, "https://vault.example.com")
-	resp := s.curl(t, strings.TrimSpace(exchange)+" "+doctest.Read(t, "docs/api.md").BlockWith(t, "'authorization_details="))
+	resp := s.curl(t, strings.TrimSpace(exchange)+" "+doctest.Read(t, "docs/reference/api.md").BlockWith(t, "'authorization_details="))
 	s.wantToken(t, resp.String(t, "access_token"), doctest.Read(t, page).BlockWith(t, `"client_id": "assistant"`, "[...]", details))
 	if resp.JSON["authorization_details"] == nil {
 		t.Error("the response does not include the requested authorization_details")

@@ -40,7 +40,7 @@ func TestRestoreVaultLocksOutFirst(t *testing.T) {
 		t.Fatal("the restore did not bring back the copied credentials")
 	}
 
-	for _, action := range inPageOrder(t, doctest.Read(t, "docs/recovery.md").Section(t, "Restore Vault"), []pageAction{
+	for _, action := range inPageOrder(t, doctest.Read(t, "docs/operate/recovery.md").Section(t, "Restore Vault"), []pageAction{
 		{"Lock out again", lockOut},
 		{"the command that the listing shows", func() { in.finishRevocations(t) }},
 		{"log them out again", logOutAllUsers},

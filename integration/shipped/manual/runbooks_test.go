@@ -37,7 +37,7 @@ curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -
 	// As on a packaged host, the incidents' commands find the configuration only with sudo.
 	incidents := `sudo() { shift; "$@" --config "$SIGNET_CONFIG"; }` + "\ncd " + t.TempDir() + "\n" +
 		readIncidents(t).Commands(t) + "cd " + devstack.Dir + "\n"
-	commands := doctest.Read(t, "docs/key-rotation.md").Commands(t) + incidents + awaitNewKey + doctest.Read(t, "docs/recovery.md").Section(t, "Restore Vault").Commands(t)
+	commands := doctest.Read(t, "docs/operate/keys.md").Commands(t) + incidents + awaitNewKey + doctest.Read(t, "docs/operate/recovery.md").Section(t, "Restore Vault").Commands(t)
 	commands = strings.NewReplacer(
 		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
 		"audit tokens ", "audit tokens --records "+filepath.Join(devstack.Dir, "logs", "issuance.jsonl")+" ", // this is no audit host

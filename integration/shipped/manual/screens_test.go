@@ -69,7 +69,7 @@ func wantScreen(t *testing.T, page doctest.Page, screen string) {
 func TestKeyRotationSamples(t *testing.T) {
 	t.Parallel()
 	_, term := newSampleHost(t)
-	page := doctest.Read(t, "docs/key-rotation.md")
+	page := doctest.Read(t, "docs/operate/keys.md")
 
 	term.run(t, page.BlockWith(t, "keys rotate", "rotate", "rotate --yes"))
 
@@ -79,7 +79,7 @@ func TestKeyRotationSamples(t *testing.T) {
 func TestSessionSamples(t *testing.T) {
 	t.Parallel()
 	stack, term := newSampleHost(t)
-	page := doctest.Read(t, "docs/sessions.md")
+	page := doctest.Read(t, "docs/integrate/sessions.md")
 	login := map[string]any{"subject": "user:alice", "refresh": true, "label": "Firefox"}
 	first := stack.Signet(0).PostJSON(t, "/v1/tokens", stack.Demo, login).String(t, "refresh_token")
 
@@ -94,7 +94,7 @@ func TestCommandJSONSamples(t *testing.T) {
 	t.Parallel()
 	stack, term := newSampleHost(t)
 	term.env = append(term.env, "TOKEN="+stack.Signet(0).ClientCredentials(t, stack.Demo))
-	page := doctest.Read(t, "docs/commands.md").Section(t, "JSON for scripts").WithIssuer(stack.Signet(0).URL)
+	page := doctest.Read(t, "docs/reference/commands.md").Section(t, "JSON for scripts").WithIssuer(stack.Signet(0).URL)
 
 	samples := jsonSamples{}
 	for i, sample := range page.Blocks("json") {
@@ -114,7 +114,7 @@ func TestAuditSamples(t *testing.T) {
 	stack.Signet(0).Stop(t) // flushes the records
 
 	// There is no audit host and no past day, so a flag names Vault's log.
-	page := doctest.Read(t, "docs/audit.md")
+	page := doctest.Read(t, "docs/audit/using.md")
 	page.Text = doctest.Replace(t, page.Name, withoutRoot.Replace(page.Text),
 		"--since 2026-11-15 --until 2026-11-16", `--vault-log "$LOG"`,
 		"trace -", `trace --vault-log "$LOG" -`,
@@ -141,7 +141,7 @@ grep '"path":"transit/sign/' "$LOG" | grep '"policies":\["root"\]' |
 echo "auditor: {vault_log: vault.%Y-%m-%d, records: signet.%Y-%m-%d, results: results, since: ${DAY}T00:00:00Z}" >> signet.yaml
 signet audit days`+orProblems)
 
-	page := doctest.Read(t, "docs/audit.md").Section(t, "Resolve a failed night")
+	page := doctest.Read(t, "docs/audit/using.md").Section(t, "Resolve a failed night")
 	page.Text = doctest.Replace(t, page.Name, withoutRoot.Replace(page.Text), "10.0.0.17", "127.0.0.1")
 	wantScreen(t, page, term.screen(t, page.BlockWith(t, "audit days", "\n", orProblems)))
 }

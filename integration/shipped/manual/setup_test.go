@@ -12,7 +12,7 @@ import (
 	"signet/testutil/doctest"
 )
 
-const vaultReference = "docs/vault-reference.md"
+const vaultReference = "docs/operate/vault.md"
 
 // A freshInstall holds an empty directory and new Vault and Redis servers, ready for a test
 // to run signet init.
@@ -70,7 +70,7 @@ func withFreeOpsPort(t *testing.T, config string) string {
 }
 
 // TestDocumentedSetup deploys Signet as the README describes. It then uses the commands in
-// docs/vault-reference.md to rotate the SecretID and move the transit mount.
+// docs/operate/vault.md to rotate the SecretID and move the transit mount.
 func TestDocumentedSetup(t *testing.T) {
 	t.Parallel()
 	f := newFreshInstall(t)

@@ -20,7 +20,7 @@ func TestSignetDevWithDockerRun(t *testing.T) {
 	t.Parallel()
 	image := cmp.Or(os.Getenv("SIGNET_TEST_DEV_IMAGE"), SignetDevImage)
 	NeedImage(t, image)
-	page := doctest.Read(t, "docs/testing.md")
+	page := doctest.Read(t, "docs/integrate/signet-dev.md")
 	for _, c := range []struct{ section, requests, want string }{
 		{section: "Run the container image", requests: "grant_type=client_credentials", want: `"access_token":"ey`},
 		{section: "Imitate an identity provider", requests: "ID_TOKEN=$(", want: `"refresh_token":"sgr_`},
@@ -29,7 +29,7 @@ func TestSignetDevWithDockerRun(t *testing.T) {
 			port := testutil.FreePort(t)
 			name, url := "signet-dev-manual-"+port, "http://127.0.0.1:"+port
 			term := newTerminal(t, t.TempDir())
-			clients := testutil.WriteIn(t, term.dir, "clients.yaml", doctest.Read(t, "docs/users.md").Code(t, "1. Register the identity provider", 0))
+			clients := testutil.WriteIn(t, term.dir, "clients.yaml", doctest.Read(t, "docs/integrate/identity-providers.md").Code(t, "1. Register the identity provider", 0))
 			if err := os.Chmod(clients, 0o644); err != nil { // readable by the container's user
 				t.Fatal(err)
 			}

@@ -17,9 +17,9 @@ import (
 	"signet/testutil/redistest"
 )
 
-const multiSitePage = "docs/multi-site.md"
+const multiSitePage = "docs/deploy/multi-site.md"
 
-// TestDocumentedTwoSiteRevocation runs the revocation commands in docs/multi-site.md
+// TestDocumentedTwoSiteRevocation runs the revocation commands in docs/deploy/multi-site.md
 // against two sites that share a Vault and have independent Redis servers.
 func TestDocumentedTwoSiteRevocation(t *testing.T) {
 	t.Parallel()
@@ -81,7 +81,7 @@ func awaitToken(t *testing.T, signet *harness.Signet, client harness.Client) str
 	return resp.Want(t, http.StatusOK).String(t, "access_token")
 }
 
-// TestDocumentedRedisPromotion fails over and back with the steps in docs/multi-site.md. Roles
+// TestDocumentedRedisPromotion fails over and back with the steps in docs/deploy/multi-site.md. Roles
 // and data must survive a restart of both servers after each procedure. The failover tests cover
 // the effect on sessions, and so the steps that concern only Signet.
 func TestDocumentedRedisPromotion(t *testing.T) {
@@ -149,7 +149,7 @@ func testPromotion(t *testing.T, source string) {
 
 	page.Section(t, "Fail back").Follow(t,
 		func(doctest.Page) {
-			migration := doctest.Read(t, "docs/recovery.md").Section(t, "Migrate Redis to another server")
+			migration := doctest.Read(t, "docs/operate/recovery.md").Section(t, "Migrate Redis to another server")
 			paste(berlin, migration.BlockWith(t, "replicaof old.example.com"))
 			await(berlin, "INFO replication", "master_link_status:up")
 

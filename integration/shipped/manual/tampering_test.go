@@ -104,7 +104,7 @@ func TestTamperingRunbookChecksOldPassword(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "redis-tools", "redis-cli")
 	server := redistest.StartConfigured(t, "bind 127.0.0.1\nport PORT\ndir \"DIR\"\nrequirepass admin\n")
-	check := inlineCommand(t, doctest.Read(t, "docs/incidents-clients-and-users.md").Section(t, "Tampered Redis data"), "AUTH")
+	check := inlineCommand(t, doctest.Read(t, "docs/incidents/clients-and-users.md").Section(t, "Tampered Redis data"), "AUTH")
 
 	for _, user := range []string{"signet", "default"} {
 		t.Run(user, func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"signet/testutil/realtest"
 )
 
-// TestTutorialOutput checks that the commands in docs/tour.md print the sample output shown
+// TestTutorialOutput checks that the commands in docs/tutorial.md print the sample output shown
 // on that page.
 func TestTutorialOutput(t *testing.T) {
 	t.Parallel()
@@ -67,11 +67,11 @@ func TestTutorialOnCompose(t *testing.T) {
 	wantTutorialOutput(t, page, out)
 }
 
-// readTutorial returns docs/tour.md, with a Python that has PyJWT.
+// readTutorial returns docs/tutorial.md, with a Python that has PyJWT.
 func readTutorial(t *testing.T) doctest.Page {
 	t.Helper()
 	harness.NeedProgram(t, "curl", "curl")
-	page := doctest.Read(t, "docs/tour.md")
+	page := doctest.Read(t, "docs/tutorial.md")
 	page.Text = doctest.Replace(t, page.Name, page.Text, "python3 ", NeedPyJWT(t)+" ")
 	return page
 }

@@ -25,7 +25,7 @@ import (
 	"signet/testutil/realtest"
 )
 
-// A pkiWalkthrough follows docs/recipes/mtls.md with certificates from vault-pki.sh.
+// A pkiWalkthrough follows docs/integrate/mtls.md with certificates from vault-pki.sh.
 type pkiWalkthrough struct {
 	*harness.Stack
 
@@ -41,7 +41,7 @@ func newPKIWalkthrough(t *testing.T) *pkiWalkthrough {
 	t.Helper()
 	address := harness.FreeAddr(t)
 	cert, key := pemtest.Pair(t, "localhost")
-	w := &pkiWalkthrough{page: doctest.Read(t, "docs/recipes/mtls.md"), tokenURL: "https://" + address + "/oauth2/token", roots: x509.NewCertPool()}
+	w := &pkiWalkthrough{page: doctest.Read(t, "docs/integrate/mtls.md"), tokenURL: "https://" + address + "/oauth2/token", roots: x509.NewCertPool()}
 	var err error
 	if w.server, err = tls.X509KeyPair([]byte(cert), []byte(key)); err != nil {
 		t.Fatal(err)

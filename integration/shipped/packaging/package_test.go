@@ -199,7 +199,7 @@ func newNamespaceProxy(t *testing.T, vault *harness.Vault, namespace string, fil
 	return server.URL
 }
 
-// TestPackage installs the package on two hosts as described in docs/install.md and checks
+// TestPackage installs the package on two hosts as described in docs/deploy/install.md and checks
 // that both issue tokens. The setup is typical of an enterprise: a private CA, a Vault
 // namespace, and Redis ACL users.
 func TestPackage(t *testing.T) {

@@ -15,10 +15,10 @@ import (
 )
 
 // TestSignetDev installs signet-dev in each format on a host without Signet. With an empty
-// environment, and therefore without Go, it must answer the requests in docs/testing.md.
+// environment, and therefore without Go, it must answer the requests in docs/integrate/signet-dev.md.
 func TestSignetDev(t *testing.T) {
 	t.Parallel()
-	page := doctest.Read(t, "docs/testing.md")
+	page := doctest.Read(t, "docs/integrate/signet-dev.md")
 	// Each function returns the path of the program, and of the directory with the licenses.
 	for format, install := range map[string]func(*host) (program, licenses string){
 		"deb": func(h *host) (string, string) {

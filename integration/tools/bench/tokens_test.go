@@ -264,7 +264,7 @@ func TestSeriesAreDocumentedAndTargetsAreMeasured(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := string(testutil.ReadFile(t, "../../../docs/performance.md"))
+	page := string(testutil.ReadFile(t, "../../../docs/operate/sizing.md"))
 
 	measured := map[measurement]bool{}
 	for _, group := range plan(o) {
@@ -277,7 +277,7 @@ func TestSeriesAreDocumentedAndTargetsAreMeasured(t *testing.T) {
 			name, _, _ := strings.Cut(m.series, ", ") // strip any suffix, such as the algorithm
 			inHelp := strings.Contains(help, "\n  "+name+"  ") || strings.Contains(help, "\n  "+m.series+"  ")
 			if !inHelp && !strings.Contains(page, "`"+name+"`") {
-				t.Errorf("neither the help nor docs/performance.md explains %s", m.series)
+				t.Errorf("neither the help nor docs/operate/sizing.md explains %s", m.series)
 			}
 		}
 	}

@@ -86,7 +86,7 @@ func TestCheck(t *testing.T) {
 		"UTF-16 accept file":    {func(c *collector) { c.writeFile("accepted", "\xff\xfe#\x00") }, clitest.ExitFailed, "invalid UTF-8"},
 		"unlisted replica":      {func(c *collector) { c.appendTo("signet.yaml", "  replicas: [app1]\n") }, clitest.ExitFailed, "from signet-1, which auditor.replicas"},
 		"unknown ring":          {func(c *collector) { c.configure("name: es", "name: other") }, clitest.ExitFailed, "the records use es"},
-		"no configuration":      {func(c *collector) { c.must(os.Remove("signet.yaml")) }, clitest.ExitFailed, "docs/nightly-audit.md"},
+		"no configuration":      {func(c *collector) { c.must(os.Remove("signet.yaml")) }, clitest.ExitFailed, "docs/audit/hosts.md"},
 		// Unlike a mode, a loop also keeps root out.
 		"unreadable directory": {func(c *collector) {
 			c.configure("logs/*/%Y%m%d/vault", "log*/*/%Y%m%d/vault")

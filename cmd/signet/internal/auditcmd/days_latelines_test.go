@@ -102,7 +102,7 @@ func TestLostRecordsLeadToTheirRestoration(t *testing.T) {
 	c.delay("signet", march(1, 11).Add(5*time.Minute), march(1, 11).Add(30*time.Minute), march(2, 9))
 
 	advice, _, _ := strings.Cut(c.runAt(3, clitest.ExitFound), "signet audit accept")
-	clitest.WantContains(t, advice, "First restore any lost lines (docs/operations.md#signetreconcilefailed)")
+	clitest.WantContains(t, advice, "First restore any lost lines (docs/operate/alerts.md#signetreconcilefailed)")
 	c.audit(clitest.ExitFound, "report --reconcile --out report.html"+march1)
 	for _, out := range []string{c.audit(clitest.ExitFound, "reconcile"+march1), string(testutil.ReadFile(t, "report.html"))} {
 		_, rest, _ := strings.Cut(out, "first restore them")

@@ -37,7 +37,7 @@ func firstRequest(e *clientsfile.Entry, cfg *config.Config) string {
 	hasSecret := len(e.Assertions)+len(e.Certificates) == 0
 	switch {
 	case e.DPoP && len(e.Grants) > 0:
-		return "\nEach token request of this client needs a DPoP proof; see docs/recipes/dpop.md.\n"
+		return "\nEach token request of this client needs a DPoP proof; see docs/integrate/dpop.md.\n"
 	case allows(clients.GrantClientCredentials) && len(e.Certificates) > 0:
 		return signetToken("--cert CERT_FILE --key KEY_FILE")
 	case allows(clients.GrantClientCredentials) && len(e.Assertions) > 0:

@@ -20,7 +20,7 @@ func TestNewClientEndsWithFirstRequest(t *testing.T) {
 		own + " --assertion {\"issuer\":\"cluster\",\"subject\":\"x\"}": "signet token --issuer " + issuer + " --client x --assertion-file JWT_FILE\n",
 		own + " --certificate {\"ca_cert\":\"ca.pem\",\"dns\":\"x\"}":   "--client x --cert CERT_FILE --key KEY_FILE\n",
 		"--jwt bot":     "--client-secret-file SECRET_FILE --jwt bot\n",
-		own + " --dpop": "needs a DPoP proof; see docs/recipes/dpop.md.\n",
+		own + " --dpop": "needs a DPoP proof; see docs/integrate/dpop.md.\n",
 		"--introspect":  "added client x.\n",
 		"--jwt bot --assertion {\"issuer\":\"cluster\",\"subject\":\"x\"}": "added client x.\n",
 		own + " -o json": "}\n",

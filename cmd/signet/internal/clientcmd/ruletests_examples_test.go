@@ -48,8 +48,8 @@ func ruleExamples(t *testing.T) map[string]ruleExample {
 func workloadExamples(t *testing.T) map[string]ruleExample {
 	t.Helper()
 	const (
-		guide     = "docs/workloads.md"
-		reference = "docs/clients-reference.md"
+		guide     = "docs/integrate/workloads.md"
+		reference = "docs/reference/clients-yaml.md"
 		orders    = shippedTests + "kubernetes-service-account.yaml"
 	)
 	pod := blockExample(t, guide, "- id: orders", orders)
@@ -74,8 +74,8 @@ func workloadExamples(t *testing.T) map[string]ruleExample {
 			assuming(issuers),
 		"shared clients": blockExample(t, guide, "- id: ci", shippedTests+"github-organization.yaml", shippedTests+"kubernetes-namespace.yaml").
 			assuming(issuers),
-		"clouds":       blockExample(t, "docs/recipes/github.md", "- id: orders", orders).assuming(issuers),
-		"sidecar":      blockExample(t, "docs/kubernetes.md", "assertions:", orders).fromChartValues(),
+		"clouds":       blockExample(t, "docs/integrate/third-parties.md", "- id: orders", orders).assuming(issuers),
+		"sidecar":      blockExample(t, "docs/deploy/kubernetes.md", "assertions:", orders).fromChartValues(),
 		"large values": ruleExample{file: large.Name, printed: large.Text, tests: []string{orders}}.fromChartValues(),
 		"reference of wildcards": blockExample(t, reference, "preview-*:web", shippedTests+"kubernetes-previews.yaml").
 			inClient("previews").assuming(cluster),
@@ -90,8 +90,8 @@ func workloadExamples(t *testing.T) map[string]ruleExample {
 func userExamples(t *testing.T) map[string]ruleExample {
 	t.Helper()
 	const (
-		guide    = "docs/users.md"
-		exchange = "docs/token-exchange.md"
+		guide    = "docs/integrate/identity-providers.md"
+		exchange = "docs/integrate/token-exchange.md"
 		okta     = "https://acme.okta.com"
 		reports  = otherTests + "keycloak-service-account.yaml"
 	)
@@ -117,7 +117,7 @@ func userExamples(t *testing.T) map[string]ruleExample {
 // test is named after its first cell.
 func providerExamples(t *testing.T) map[string]ruleExample {
 	t.Helper()
-	page := doctest.Read(t, "docs/users.md")
+	page := doctest.Read(t, "docs/integrate/identity-providers.md")
 	row := regexp.MustCompile("(?m)^\\| ([^|]+) \\| `([^`]+)` \\| (?:`([^`]+)`)?[^|]*\\| [^|]+ \\|$")
 	fileName := strings.NewReplacer(", ", "-", " ", "-", "'", "")
 

@@ -38,7 +38,7 @@ func TestPublishPrintsOnlyAfterWriting(t *testing.T) {
 	expect.Equal(t, "stdout", stdout, "")
 }
 
-// TestMirrorJob runs the job in docs/verifying.md after a revocation. The job's directory
+// TestMirrorJob runs the job in docs/integrate/verifying.md after a revocation. The job's directory
 // still has the revoked key.
 func TestMirrorJob(t *testing.T) {
 	t.Parallel()
@@ -82,7 +82,7 @@ func TestMirrorJob(t *testing.T) {
 func runMirrorJob(t *testing.T, shell []string, dir, from string) (string, error) {
 	t.Helper()
 	const programs = `signet() { "$PROGRAM" "$@"; }` + "\n" + `aws() { cat "$3"/eu/.well-known/jwks*; }` + "\n"
-	job := doctest.Read(t, "docs/verifying.md").BlockWith(t, "keys publish", "https://signet.internal", from)
+	job := doctest.Read(t, "docs/integrate/verifying.md").BlockWith(t, "keys publish", "https://signet.internal", from)
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

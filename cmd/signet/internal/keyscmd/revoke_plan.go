@@ -121,6 +121,6 @@ func (k *keysSession) warnUnreachedKeys() {
 	}
 
 	for _, profile := range k.cfg.JWTs {
-		k.warn("--all does not revoke the key %s of the profile %s; if it may have been misused, see docs/recipes/github.md#rotate-a-profiles-key", profile.Key, profile.Name)
+		k.warn("--all does not revoke the key %s of the profile %s; if it may have been misused, see docs/integrate/third-parties.md#rotate-a-profiles-key", profile.Key, profile.Name)
 	}
 }

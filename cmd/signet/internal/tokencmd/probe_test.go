@@ -20,7 +20,7 @@ func TestSidecarProbePassesOrManualWarns(t *testing.T) {
 	if probe == nil {
 		t.Fatalf("the pod has no probe that runs signet token check:\n%s", pod)
 	}
-	limits := doctest.Read(t, "docs/kubernetes-reference.md").Section(t, "Limits of the token sidecar").Text
+	limits := doctest.Read(t, "docs/reference/helm.md").Section(t, "Limits of the token sidecar").Text
 
 	f := newCheckFixture(t)
 	plain := f.sign("ES256", nil)

@@ -249,7 +249,7 @@ func TestTokenDefaultAssertionAudience(t *testing.T) {
 	}
 
 	help, _ := signet.Run(t, clitest.ExitOK, "token", "--help")
-	clitest.WantContains(t, help, "projected service account token", "docs/kubernetes.md#")
+	clitest.WantContains(t, help, "projected service account token", "docs/deploy/kubernetes.md#")
 }
 
 func TestTokenCustomCA(t *testing.T) {
