@@ -30,8 +30,8 @@ var questions = map[string]string{
 	"How do I change one client's token lifetime?":      `(?s)tokens\.ttl.*\sttl\b|--ttl`,
 	"Vault is sealed; what now?":                        `(?i)\bunseal\b.*Vault`,
 	"How do I give the chart Vault's CA?":               `(?s)(/etc/signet/secrets/NAME|ConfigMap).*ca_cert`,
-	"How do I check DPoP in nginx?":                     `proxy_set_header DPoP`,
-	"Can I run without Redis?":                          `(?i)(run |\n)without Redis|(requires|needs) Redis|Redis is required`,
+	"How do I check DPoP in nginx?":                     `nginx-dpop\.conf`,
+	"Can I run without Redis?":                          `(?i)Redis.*cannot run without|(requires|needs) Redis|Redis is required`,
 	"Why does a client receive 429?":                    `(?s)429.*(per_minute|rate_limited)|per_minute.*429`,
 	"How do I add a tenant claim to a service's token?": `own_claims`,
 }
