@@ -2,7 +2,9 @@
 # Saves a running Redis server's settings and users, or prints NOT SAVED and fails.
 # Run it on the server's own host. The arguments are options for redis-cli:
 #
-#	sudo -E sh save.sh -h redis.example.com --user admin
+#	export REDISCLI_AUTH=ADMIN_PASSWORD
+#	sudo --preserve-env=REDISCLI_AUTH sh save.sh -h redis.example.com --user admin \
+#		--tls --cacert ca.pem --cert cert.pem --key key.pem
 #
 # Do not run it if Redis's command line has --include or --user, which it cannot see.
 # See docs/deploy/redis.md#save-a-change.
@@ -11,6 +13,9 @@ fail() {
 	echo 'NOT SAVED'
 	exit 1
 }
+
+# A rejected login prints nothing below, and would pass for a server that cannot save.
+redis-cli "$@" -e PING > /dev/null || fail
 
 if [ -n "$(redis-cli "$@" CONFIG GET aclfile | sed 1d)" ]; then
 	redis-cli "$@" -e ACL SAVE || fail
