@@ -141,6 +141,7 @@ func TestWhenScpLimitsToken(t *testing.T) {
 		"only login scopes":      {map[string]any{"aud": issuerURL, "scp": "openid profile"}, all},
 		"the provider's scopes":  {map[string]any{"aud": issuerURL, "scp": "openid profile groups"}, all},
 		"another audience":       {map[string]any{"aud": "portal", "scp": "read"}, all},
+		"login scopes in scope":  {map[string]any{"aud": issuerURL, "scp": "read", "scope": "openid"}, "read"},
 		"scope takes precedence": {map[string]any{"aud": issuerURL, "scp": "read", "scope": "write"}, "write"},
 	} {
 		t.Run(name, func(t *testing.T) {

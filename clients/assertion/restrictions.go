@@ -71,10 +71,15 @@ func (g *UserGrant) decodeBinding(cnf json.RawMessage) bool {
 // limitScope sets u.Scope to the scopes in the named claim.
 func (u *User) limitScope(claim string) error {
 	u.Scope = u.claimedScope(claim)
-	if u.Scope == "" {
-		return reject(cause.MissingScope, "the %s claim is missing or names no scope: request a scope from the identity provider, and send its access token", claim)
+	if u.Scope != "" {
+		return nil
 	}
-	return nil
+
+	remedy := "request a scope from the identity provider"
+	if u.Grant == nil {
+		remedy += ", and send its access token"
+	}
+	return reject(cause.MissingScope, "the %s claim is missing or names no scope: %s", claim, remedy)
 }
 
 func (u *User) claimedScope(claim string) string {
@@ -93,16 +98,17 @@ func (u *User) LimitAsGrant() error {
 
 // setScope decides which of the token's claims, if any, limits the scope of the new token.
 func (u *User) setScope(client *clients.Client, rule clients.UserRule, forSignet bool) error {
+	onlyLoginScopes := clients.IsLoginScope(u.claimedScope("scope"))
 	switch {
 	case u.Grant != nil && (rule.ScopeClaim != "" || client.HasScopes()):
 		// The draft fixes the claim's name. Without the claim, an agent would escape the provider's policy.
 		return u.limitScope("scope")
 	case rule.ScopeClaim != "":
 		return u.limitScope(rule.ScopeClaim)
-	case forSignet && u.Claims["scope"] == nil && client.ListsAPIScopeOf(u.claimedScope("scp")):
+	case forSignet && (u.Claims["scope"] == nil || onlyLoginScopes) && client.ListsAPIScopeOf(u.claimedScope("scp")):
 		// Okta and Entra ID always send scp, often with scopes that are only the provider's.
 		return u.limitScope("scp")
-	case u.Grant != nil, forSignet && !clients.IsLoginScope(u.claimedScope("scope")):
+	case u.Grant != nil, forSignet && !onlyLoginScopes:
 		// The second kind is a grant too, and must not escape its scope by being sent as a subject
 		// token. Any other token's scopes belong to the provider or to another application.
 		return u.LimitAsGrant()
