@@ -102,7 +102,7 @@ func (r *Reader[T]) openNext() {
 	f := r.queued[0]
 	r.queued = r.queued[1:]
 	if r.overlapping() >= maxOverlap && !f.isPart {
-		r.err = fmt.Errorf("%s: more than %s files of %s overlap in time; concatenate each day's files", f.name, humanize.Thousands(maxOverlap), r.files.format.Log)
+		r.err = fmt.Errorf("%s: more than %s files of %s overlap in time, or start with over 1 MiB of other lines; concatenate each day's files", f.name, humanize.Thousands(maxOverlap), r.files.format.Log)
 		return
 	}
 

@@ -32,7 +32,7 @@ func limitLookahead(text string) (string, *syntaxError) {
 			return "", &syntaxError{
 				line:    strings.Count(text[:bracket], "\n") + 1,
 				problem: "the list or mapping that starts here has more than " + humanize.Thousands(maxLookahead) + " values",
-				remedy:  "add its closing bracket if that is missing; otherwise write it without brackets, with one item on each line",
+				remedy:  "add its closing bracket if that is missing, or quote the string if the bracket is part of one; otherwise write it without brackets, with one item on each line",
 			}
 		}
 		keyEnd := lineStart(text, colon) + len(key[1])
