@@ -47,7 +47,7 @@ func (d *Digester) Digests() map[string]Digest {
 	}
 
 	if len(current.knownClients) >= largeCount {
-		defer lowerGOGC(reloadGCPercent, 0)()
+		defer lowerGOGC(reloadGCPercent)()
 	}
 
 	old, oldDigests := d.snapshot, d.digests

@@ -4,7 +4,6 @@
 package regularfile
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -34,10 +33,7 @@ func read(f *os.File, limit int64) ([]byte, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is %s, not a regular file", f.Name(), describeFileType(info.Mode()))
 	}
-
-	data := bytes.NewBuffer(make([]byte, 0, min(info.Size(), limit)+bytes.MinRead))
-	_, err = data.ReadFrom(io.LimitReader(f, limit+1))
-	return data.Bytes(), err
+	return io.ReadAll(io.LimitReader(f, limit+1))
 }
 
 // describeFileType describes a non-regular file for an error message.
