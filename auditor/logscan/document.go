@@ -18,6 +18,7 @@ import (
 // value is split into its members, which are processed individually.
 type document struct {
 	in       io.Reader
+	readLen  int // the size of a single read
 	isRecord func(object []byte) bool
 
 	buf        []byte // backing array of d.rest
@@ -114,7 +115,7 @@ func (d *document) next() bool {
 	if !d.budget.spend(s.pos) {
 		d.rest, d.line, d.err = nil, nil, errTooDeep
 	}
-	if len(d.buf) > 4*bufferLen && len(d.rest) < len(d.buf)/4 { // release the memory of a long value
+	if len(d.buf) > 4*d.readLen && len(d.rest) < len(d.buf)/4 { // release the memory of a long value
 		d.buf, d.rest = nil, bytes.Clone(d.rest)
 	}
 	return true
@@ -208,13 +209,13 @@ func (d *document) fill() bool {
 	if d.err != nil {
 		return false
 	}
-	if cap(d.rest)-len(d.rest) < bufferLen {
-		if len(d.buf)-len(d.rest) < bufferLen {
-			d.buf = make([]byte, min(2*len(d.rest), MaxLine)+2*bufferLen)
+	if cap(d.rest)-len(d.rest) < d.readLen {
+		if len(d.buf)-len(d.rest) < d.readLen {
+			d.buf = make([]byte, min(2*len(d.rest), MaxLine)+2*d.readLen)
 		}
 		d.rest = append(d.buf[:0], d.rest...)
 	}
-	n, err := d.in.Read(d.rest[len(d.rest) : len(d.rest)+bufferLen])
+	n, err := d.in.Read(d.rest[len(d.rest) : len(d.rest)+d.readLen])
 	d.rest = d.rest[:len(d.rest)+n]
 	d.budget.allow(n)
 	d.err = err

@@ -328,8 +328,9 @@ func (f *file) checkFormat(head []byte) error {
 // reader returns a reader for the whole file. The reader decompresses gzip data and
 // converts a JSON export (see [document]) to lines. The done counter tracks how many raw
 // bytes have been read.
-func (f *file) reader(bufferSize int, done *atomic.Int64, format *Format) (*bufio.Reader, error) {
+func (f *file) reader(readLen int, done *atomic.Int64, format *Format) (*bufio.Reader, error) {
 	raw := &countingReader{r: f.pipe, n: done}
+	bufferSize := readLen
 	if f.pipe == nil {
 		raw.r = io.NewSectionReader(f.data, 0, f.size)
 		// For a small file, allocating the whole buffer would cost more than reading.
@@ -350,7 +351,7 @@ func (f *file) reader(bufferSize int, done *atomic.Int64, format *Format) (*bufi
 	}
 
 	if f.isDocument {
-		d := &document{in: in, isRecord: format.IsRecord, lineNumber: 1, budget: minBudget, isFirst: f.wrappers == nil}
+		d := &document{in: in, readLen: readLen, isRecord: format.IsRecord, lineNumber: 1, budget: minBudget, isFirst: f.wrappers == nil}
 		if d.isFirst {
 			f.wrappers = map[int64]bool{}
 		}
