@@ -31,6 +31,11 @@ func (c *Config) CheckFiles(sections ...string) error {
 	return strictyaml.NewError(c.path, findingsIn(violations, sections...))
 }
 
+// CheckKeeperFiles is like [Config.CheckFiles], but covers only what `signet keeper` reads.
+func (c *Config) CheckKeeperFiles() error {
+	return c.CheckFiles("keeper", "redis", "vault.ca_cert", "vault.tls")
+}
+
 // path reads a path setting, resolving it relative to the configuration file's directory.
 func (l *loader) path(m *strictyaml.Map, key, def string) string {
 	path := regularfile.Resolve(l.cfg.path, m.String(key, def))

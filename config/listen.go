@@ -3,6 +3,7 @@ package config
 import (
 	"net"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -44,14 +45,14 @@ func (l *loader) listen(m *strictyaml.Map) Listen {
 		defaultAddress = WildcardListenAddress
 	}
 	listen.Address = address(m, defaultAddress)
-	loopbackByDefault := !m.Has("address") && defaultAddress == DefaultListenAddress
+	l.cfg.loopbackByDefault = !m.Has("address") && defaultAddress == DefaultListenAddress
 
 	for _, text := range m.Strings("trusted_proxies") {
 		network, err := parseNetwork(text.Value)
 		if err != nil {
 			l.doc.Reject(text.At, strictyaml.Quote(text.Value)+" is not an IP address or CIDR range", "use a value such as 10.0.0.7 or 10.0.0.0/8")
 		}
-		if loopbackByDefault && !loopbackNetwork(network) {
+		if l.cfg.loopbackByDefault && !loopbackNetwork(network) {
 			l.cfg.remoteProxies = append(l.cfg.remoteProxies, text.At.Finding(finding.Fail,
 				strictyaml.Quote(text.Value)+" cannot connect, because Signet listens only on "+DefaultListenAddress+" without listen.tls or listen.address",
 				"set `address: \""+WildcardListenAddress+"\"` under listen and let only the proxies reach that port, or `address: \""+DefaultListenAddress+"\"` if they connect through a proxy on this host"))
@@ -65,6 +66,17 @@ func (l *loader) listen(m *strictyaml.Map) Listen {
 // [Load] accepts such a file, because commands that do not listen must work in an emergency,
 // also with a copy of a container's file.
 func (c *Config) CheckProxies() error { return strictyaml.NewError(c.path, c.remoteProxies) }
+
+// LoopbackNote returns a message if the issuer URL names a host that others can reach, but the
+// listener is on loopback by default, and "" otherwise. That setup is right behind a local proxy.
+func (c *Config) LoopbackNote() string {
+	issuer, err := url.Parse(c.Issuer)
+	if err != nil || Loopback(issuer.Hostname()) || !c.loopbackByDefault {
+		return ""
+	}
+	return "Signet listens only on " + DefaultListenAddress + " without listen.tls or listen.address; " +
+		"if a proxy on another host connects, set `address: \"" + WildcardListenAddress + "\"` under listen, and let only that proxy reach the port"
+}
 
 // loopbackNetwork reports whether network has only loopback addresses.
 func loopbackNetwork(network netip.Prefix) bool { return network.Masked().Addr().IsLoopback() }

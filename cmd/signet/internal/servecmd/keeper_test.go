@@ -79,6 +79,42 @@ func TestKeeperRequiresKeeperSection(t *testing.T) {
 	clitest.WantContains(t, r.log.String(), "has no keeper section: add `keeper:")
 }
 
+// A keeper's host has neither signing credentials nor a clients file.
+func TestKeeperCheck(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		settings, token, flags string
+		wantCode               int
+		want                   string
+	}{
+		"valid":             {keeperSection, "hvs.KEEPER", "--check", clitest.ExitOK, "is valid"},
+		"unknown setting":   {keeperSection + "refresh: {nap: 1}", "hvs.KEEPER", "--check --without-secrets", clitest.ExitFound, "refresh.nap"},
+		"no keeper section": {"", "hvs.KEEPER", "--check", clitest.ExitFound, "has no keeper section"},
+		"unusable secret":   {keeperSection, "\xe4", "--check", clitest.ExitFound, "keeper.vault.auth.token_file"},
+		"skipped secret":    {keeperSection, "\xe4", "--check --without-secrets", clitest.ExitOK, "is valid"},
+		"unset variable":    {keeperSection + "ops: {address: {env: T_UNSET}}", "hvs.KEEPER", "--check", clitest.ExitFound, "T_UNSET"},
+		"no --check":        {keeperSection, "hvs.KEEPER", "--without-secrets", clitest.ExitUsage, "requires --check"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			path := clitest.WriteConfig(t, map[string]string{"signet.yaml": clitest.ValidConfig + c.settings, "keeper-token": c.token})
+
+			stdout, stderr := signet.Run(t, c.wantCode, append([]string{"keeper", "--config", path}, strings.Fields(c.flags)...)...)
+
+			clitest.WantContains(t, stdout+stderr, c.want)
+		})
+	}
+}
+
+func TestServeCheckNamesTheKeepersCheck(t *testing.T) {
+	t.Parallel()
+	path := clitest.WriteConfig(t, map[string]string{"signet.yaml": clitest.ValidConfig + keeperSection, "keeper-token": "hvs.KEEPER"})
+
+	_, stderr := signet.Run(t, clitest.ExitFound, "serve", "--check", "--config", path)
+
+	clitest.WantContains(t, stderr, "signet keeper --check")
+}
+
 // If the configuration has a keeper section, `signet serve` also runs a keeper, which uses
 // its own credentials.
 func TestServeWithKeeper(t *testing.T) {
