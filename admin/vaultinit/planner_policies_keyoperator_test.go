@@ -9,6 +9,7 @@ import (
 	"signet/testutil/expect"
 	"signet/vaultkeys"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaultspec"
 )
 
 const keyOperatorPath = "sys/policies/acl/signet-key-operator"
@@ -161,6 +162,33 @@ func TestKeyOperatorPolicyKeepsItsRestrictions(t *testing.T) {
 			wantError(t, err, "cannot revoke the keys of b")
 			if f.stored[keyOperatorPath]["policy"] != before || !strings.Contains(out, "lacks rules for b:") {
 				t.Errorf("want an unchanged policy that lacks rules for b, got:\n%s", out)
+			}
+		})
+	}
+}
+
+func TestKeyOperatorAdvice(t *testing.T) {
+	t.Parallel()
+	spec := vaultspec.Spec{Name: "signet", Mount: "transit", RevocationLog: "signet-revocations/data/log", Rings: twoRings}
+
+	for name, c := range map[string]struct {
+		policy string
+		err    error
+		want   string
+	}{
+		"complete":          {policy: `path "transit/*" {}` + "\n" + `path "signet-revocations/*" {}`},
+		"no revocation log": {policy: `path "transit/*" {}`, want: "signet-key-operator lacks rules for the revocation log,"},
+		"unreadable":        {policy: `path "transit/*" {}`, err: vaultapi.ErrPermissionDenied},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFakeVault()
+			f.stored[keyOperatorPath] = map[string]any{"policy": c.policy}
+			f.fail["read "+keyOperatorPath] = c.err
+
+			got := vaultinit.KeyOperatorAdvice(t.Context(), f, spec)
+
+			if !strings.Contains(got, c.want) || (c.want == "" && got != "") {
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}

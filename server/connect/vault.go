@@ -3,6 +3,7 @@ package connect
 import (
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"signet/config"
 	"signet/vaultkeys/vaultapi"
@@ -100,8 +101,10 @@ func VaultSpec(cfg *config.Config) vaultspec.Spec {
 // caller supplies the connections, which differ between `signet vault check` and `signet
 // serve`.
 func VaultCheck(cfg *config.Config) vaultcheck.Config {
+	formerKeys, _ := cfg.Keys.Former.Keys(time.Now()) // Config.CheckFiles reports the error
 	return vaultcheck.Config{
 		Spec:            VaultSpec(cfg),
+		FormerKeys:      formerKeys,
 		ConfigPath:      cfg.Path(),
 		ClockSkew:       cfg.Keys.ClockSkew,
 		InNamespace:     cfg.Vault.Namespace != "",

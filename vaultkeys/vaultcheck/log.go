@@ -28,7 +28,9 @@ func (c *checker) checkLog(ctx context.Context, id *identity) error {
 			c.cfg.initCommand("")+" mounts the engine, or explains what is wrong with it")
 		return nil
 	case err != nil:
-		c.addFinding(finding.Fail, spec.LogMount(), fmt.Sprintf("the issuer's Vault token cannot use the revocation log (%v)", err), c.missingPermissionRemedy(id))
+		c.addFinding(finding.Fail, spec.LogMount(), fmt.Sprintf("the issuer's Vault token cannot use the revocation log (%v), so replicas of this release are not ready", err),
+			c.missingPermissionRemedy(id)+"; your token needs the log's rules in this release's deploy/vault/operator.hcl; "+
+				"if another team runs Vault, send them that file and the script that --dry-run prints without a token")
 		return nil
 	}
 	c.checkLogSettings(settings)

@@ -1,6 +1,7 @@
 package vaultcheck_test
 
 import (
+	"strings"
 	"testing"
 
 	"signet/vaultkeys/revocationlog"
@@ -68,5 +69,18 @@ func TestRevocationLog(t *testing.T) {
 			c.change(t, f)
 			f.wantFindings(t, c.want)
 		})
+	}
+}
+
+func TestMissingLogNamesWhatItsRemedyNeeds(t *testing.T) {
+	f := newFixture(t)
+	f.issuer.fail[logSettings] = vaultapi.ErrPermissionDenied
+
+	findings, _ := f.run(t)
+
+	for _, want := range []string{"not ready", "operator.hcl", "--dry-run"} {
+		if got := strings.Join(findings, "\n"); !strings.Contains(got, want) {
+			t.Errorf("got %q, want it to contain %q", got, want)
+		}
 	}
 }
