@@ -3,46 +3,72 @@ package package_test
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
-func TestUpgradeRestartsOnlyWithValidConfiguration(t *testing.T) {
-	t.Parallel()
-	// Shell functions replace every program that the script runs.
-	const fakes = `
+// fakePrograms replaces every program that postinstall.sh runs. $ACTIVE lists the running units, and
+// the check fails if its arguments start with $REJECTED.
+const fakePrograms = `
 sysusers() { :; }
 tmpfiles() { :; }
-signet() { echo "signet.yaml:3: the problem" >&2; return "$CHECK"; }
+signet() {
+	case "$* " in "$REJECTED "*) echo "signet.yaml:3: the problem" >&2; return 3; esac
+}
 systemctl() {
 	case $1 in
-	is-active) return "$ACTIVE" ;;
+	is-active) case $ACTIVE in *"$3"*) ;; *) return 3; esac ;;
 	try-restart) echo restarted ;;
 	esac
 }
 `
-	script := fakes + strings.NewReplacer(
-		"systemd-sysusers", "sysusers", "systemd-tmpfiles", "tmpfiles", "/run/systemd/system", "/", "/usr/bin/signet", "signet",
-	).Replace(string(testutil.ReadFile(t, "postinstall.sh")))
+
+func TestUpgradeRestartsOnlyWithValidConfiguration(t *testing.T) {
+	t.Parallel()
+	const (
+		replica, keeper = "signet.service", "signet-keeper.service"
+		dpkg, rpm       = "configure", "2"
+		variable        = "redis: {password: {env: REDIS_PASSWORD}}"
+	)
 
 	for name, c := range map[string]struct {
-		env         string
-		wantRestart bool
+		arg, active, config, rejected string
+		wantAdvice                    string // empty if the services must restart
 	}{
-		"valid":      {"ACTIVE=0 CHECK=0", true},
-		"invalid":    {"ACTIVE=0 CHECK=3", false},
-		"no replica": {"ACTIVE=3 CHECK=3", true}, // a keeper's host has no clients file
+		"valid":                  {arg: dpkg, active: replica + keeper},
+		"invalid":                {arg: dpkg, active: replica, rejected: "serve", wantAdvice: "dpkg --configure signet"},
+		"invalid with RPM":       {arg: rpm, active: replica, rejected: "serve", wantAdvice: "systemctl try-restart"},
+		"keeper without clients": {arg: dpkg, active: keeper, rejected: "serve"},
+		"invalid keeper":         {arg: dpkg, active: keeper, rejected: "keeper", wantAdvice: "dpkg --configure signet"},
+		"no keeper":              {arg: dpkg, active: replica, rejected: "keeper"},
+		"invalid secret":         {arg: dpkg, active: replica, rejected: "serve --check --config", wantAdvice: "dpkg --configure signet"},
+		"unset variable":         {arg: dpkg, active: replica, config: variable, rejected: "serve --check --config"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
-			cmd.Env = append(os.Environ(), strings.Fields(c.env)...)
+			config := filepath.Join(t.TempDir(), "signet.yaml")
+			testutil.WriteFile(t, config, c.config)
+			script := fakePrograms + strings.NewReplacer(
+				"systemd-sysusers", "sysusers",
+				"systemd-tmpfiles", "tmpfiles",
+				"/run/systemd/system", "/",
+				"/usr/bin/signet", "signet",
+				"/etc/signet/signet.yaml", `"$CONFIG"`,
+			).Replace(string(testutil.ReadFile(t, "postinstall.sh")))
+
+			cmd := exec.CommandContext(t.Context(), "sh", "-c", script, "postinstall", c.arg)
+			cmd.Env = append(os.Environ(), "ACTIVE="+c.active, "REJECTED="+c.rejected, "CONFIG="+config)
 			out, err := cmd.CombinedOutput()
 
-			restarted, explained := strings.Contains(string(out), "restarted"), strings.Contains(string(out), "the problem")
-			if restarted != c.wantRestart || explained == c.wantRestart || (err == nil) != c.wantRestart {
-				t.Errorf("got %v and %q, want restart = %t", err, out, c.wantRestart)
+			valid := c.wantAdvice == ""
+			expect.Equal(t, "succeeded", err == nil, valid)
+			expect.Equal(t, "restarted", strings.Contains(string(out), "restarted"), valid)
+			expect.Equal(t, "showed the problem", strings.Contains(string(out), "the problem"), !valid)
+			if !strings.Contains(string(out), c.wantAdvice) {
+				t.Errorf("got %q, want it to contain %q", out, c.wantAdvice)
 			}
 		})
 	}
