@@ -58,7 +58,7 @@ func (f *Finding) ForeignToken() string {
 
 const (
 	incidentAdvice = "a signer is none of Signet's identities; unless its signature was planned, " +
-		"follow docs/incidents/vault-credentials.md#stolen-vault-credentials-or-compromised-host"
+		"follow docs/incidents/vault-credentials.md#stolen-credentials-or-compromised-host"
 	roleAdvice = "if it is one of your replicas, instead name its role with --role or auditor.roles, " +
 		"and provide its records"
 )

@@ -237,7 +237,7 @@ func (r *Report) noteLineage() {
 	case len(r.Records) == 0 && !r.Found:
 		r.warnf("the token appears in neither the records nor Vault's audit log; check the jti, and provide the logs from when it was issued, including the records of all replicas")
 	case len(r.Records) == 0 && r.MissingPolicy != "":
-		r.warnf("the token has no issuance record, and its signer is none of Signet's identities; unless the signature was planned, or a replica uses a policy with another name, follow docs/incidents/vault-credentials.md#stolen-vault-credentials-or-compromised-host")
+		r.warnf("the token has no issuance record, and its signer is none of Signet's identities; unless the signature was planned, or a replica uses a policy with another name, follow docs/incidents/vault-credentials.md#stolen-credentials-or-compromised-host")
 	case len(r.Records) == 0:
 		r.warnf("the token has no issuance record; either it was signed outside Signet, or you need to provide the records of all replicas")
 	case len(r.OwnRecords()) == 0:

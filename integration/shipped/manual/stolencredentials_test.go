@@ -89,7 +89,7 @@ func (in *incident) awaitNewKey(t *testing.T, earlier string) {
 	})
 }
 
-const stolenSection = "Stolen Vault credentials or compromised host"
+const stolenSection = "Stolen credentials or compromised host"
 
 // vaultRoles lists the roles whose credentials the compromised host had.
 var vaultRoles = []string{"issuer", "keeper"}

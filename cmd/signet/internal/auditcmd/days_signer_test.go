@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	incidentLink = "docs/incidents/vault-credentials.md#stolen-vault-credentials-or-compromised-host"
+	incidentLink = "docs/incidents/vault-credentials.md#stolen-credentials-or-compromised-host"
 	onlyMarch2   = " --since 2026-03-02 --until 2026-03-03"
 )
 
