@@ -8,7 +8,6 @@ import (
 
 	"signet/testutil"
 	"signet/testutil/doctest"
-	"signet/testutil/pemtest"
 )
 
 // A Balancer is a running HAProxy that uses the configuration in deploy/haproxy.
@@ -22,23 +21,23 @@ type Balancer struct {
 // address.
 var exampleServer = regexp.MustCompile(`(?m)^ *server .*example\.com.*\n`)
 
+// tlsLine matches the lines for TLS, which the harness's replicas and clients do not use.
+// TestProxiesVerifySignet in integration/interop runs the file with them.
+var tlsLine = regexp.MustCompile(`(?m)^ *(bind :443|default-server (ssl|verifyhost)) .*\n`)
+
 // StartBalancer starts HAProxy in front of the replicas. Ordinary token requests go to the
-// first replica while it is healthy and not saturated. The replicas and the balancer's URL use
-// plain HTTP, so a proxy terminates TLS for each replica.
+// first replica while it is healthy and not saturated.
 func StartBalancer(t testing.TB, replicas ...*Signet) *Balancer {
 	t.Helper()
 	haproxy := NeedProgram(t, "haproxy", "haproxy")
-	address, ca := FreeAddr(t), pemtest.NewCA(t)
-	cert, key := pemtest.Pair(t, "localhost")
+	address := FreeAddr(t)
 	file := doctest.Read(t, "deploy/haproxy/haproxy.cfg")
-	config := doctest.Replace(t, file.Name, file.Text,
-		"bind :443", "bind "+address+"\n    bind "+FreeAddr(t),
-		"/etc/haproxy/signet.pem", testutil.TempFile(t, "signet.pem", cert+key),
-		"/etc/signet-ca.pem", testutil.TempFile(t, "ca.pem", ca.PEM()))
+	config := tlsLine.ReplaceAllString(file.Text, "")
+	config = doctest.Replace(t, file.Name, config, "frontend signet\n", "frontend signet\n    bind "+address+"\n")
 	for i, s := range replicas {
 		_, opsPort, _ := strings.Cut(strings.TrimPrefix(s.OpsURL, "http://"), ":")
 		example := fmt.Sprintf("signet-%d.example.com:8080 check port 9090", i)
-		server := NewTLSProxy(t, strings.TrimPrefix(s.URL, "http://"), ca, "tokens.example.com").Addr + " check port " + opsPort
+		server := strings.TrimPrefix(s.URL, "http://") + " check port " + opsPort
 		config = doctest.Replace(t, file.Name, config, example, server)
 	}
 	// Remove the unused example servers, because HAProxy does not start if a server name
