@@ -36,7 +36,7 @@ func TestLookaheadIsLimited(t *testing.T) {
 }
 
 // This test does not run in parallel, because it counts the allocations of the whole process.
-func TestLongListsNeedNoLookahead(t *testing.T) {
+func TestLargeListsNeedNoLookahead(t *testing.T) {
 	allocatedFor := func(t *testing.T, text string) uint64 {
 		t.Helper()
 		var before, after runtime.MemStats
