@@ -119,6 +119,9 @@ func startVaultBin(t testing.TB, options serverOptions) *Vault {
 	if status, out := v.Do(t, initialToken, http.MethodPost, "auth/token/create", token); status != http.StatusOK {
 		t.Fatalf("creating the tests' root token: %d %v", status, out)
 	}
+	if OpenBao { // unlike the embedded Vault, it does not log heads by default
+		v.Must(t, http.MethodPost, "sys/config/auditing/request-headers/X-Correlation-Id", map[string]any{"hmac": false})
+	}
 	logVaultBin(t)
 	return v
 }
