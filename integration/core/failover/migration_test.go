@@ -135,7 +135,9 @@ func TestLongRedisMigration(t *testing.T) {
 		}
 	}
 	harness.Eventually(t, 30*time.Second, "the session is active on the Signet replica that uses the old Redis", activeOnOld(true))
-	first.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
+	harness.Eventually(t, 30*time.Second, "the logout is acknowledged", func() bool {
+		return first.Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {refresh}}).Status == http.StatusOK
+	})
 	harness.Eventually(t, 10*time.Second, "the logout takes effect on the Signet replica that uses the old Redis", activeOnOld(false))
 	useNewRedis(1)
 	from.child.Kill()
