@@ -34,7 +34,7 @@ func TestKeeperAdvisesOnWrappedSecretID(t *testing.T) {
 	vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusBadRequest)
-		fmt.Fprint(w, `{"errors":["invalid role or secret ID"]}`)
+		_, _ = fmt.Fprint(w, `{"errors":["invalid role or secret ID"]}`)
 	}))
 	t.Cleanup(vault.Close)
 	files, _ := replicaFiles(t, vault.URL, miniredis.RunT(t).Addr(), "drain: 0s")
