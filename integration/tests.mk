@@ -116,9 +116,10 @@ test-all: test-race test-interop ## run test-race, test-interop, the rest of int
 	cd deploy/kubernetes && $(STATIC) $(TEST) -count=1 ./...
 	cd devstack && $(STATIC) $(TEST) -count=1 ./...
 
-test-long: build devstack ## run only the long tests, at a reduced size (about 8 minutes)
-	$(TEST_LONG) $(RACE) -p 4 -parallel 4 -timeout 45m $(addprefix ./,$(filter-out $(LONG_STATIC),$(LONG_PACKAGES)))
-	$(STATIC) $(TEST_LONG) -p 3 -parallel 4 -timeout 30m $(addprefix ./,$(LONG_STATIC) $(SIMULATION))
+# Several of these tests rotate keys within seconds, so they fail if too many share the cores.
+test-long: build devstack ## run only the long tests, at a reduced size (10 to 30 minutes on two cores)
+	$(TEST_LONG) $(RACE) -p 2 -parallel 2 -timeout 45m $(addprefix ./,$(filter-out $(LONG_STATIC),$(LONG_PACKAGES)))
+	$(STATIC) $(TEST_LONG) -p 2 -parallel 2 -timeout 30m $(addprefix ./,$(LONG_STATIC) $(SIMULATION))
 	cd integration/interop && $(STATIC) $(TEST_LONG) -count=1 -parallel 4 -timeout 30m ./...
 
 # A statement counts as covered if any package's tests reach it.
