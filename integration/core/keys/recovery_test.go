@@ -221,7 +221,7 @@ func TestLongRecoverWithoutVaultBackup(t *testing.T) {
 	})
 	t.Cleanup(balancer.Close)
 	vaultAddress := regexp.MustCompile(`address: http://(.*)`)
-	d := newRecoveryDrill(t, &harness.Options{EditConfig: func(config string) string {
+	d := newRecoveryDrill(t, &harness.Options{RetryOn503: true, EditConfig: func(config string) string {
 		backend.CompareAndSwap(nil, &url.URL{Scheme: "http", Host: vaultAddress.FindStringSubmatch(config)[1]})
 		return vaultAddress.ReplaceAllString(config, "address: "+balancer.URL)
 	}})
