@@ -42,9 +42,13 @@ func triggerEvents(t *testing.T, stack *harness.Stack) (refreshedToken string) {
 	refreshedToken = triggerRefreshEvents(t, stack)
 	_, revokedToken := s.StartSession(t, demo, "user:bob")
 	s.Post(t, "/oauth2/revoke", demo, url.Values{"token": {revokedToken}}).Want(t, http.StatusOK)
-	for _, query := range []string{"subject=user:bob", "client=other", "subject=user:bob&client=demo"} {
-		s.StartSession(t, demo, "user:bob")
-		s.Request(t, http.MethodDelete, "/v1/sessions?"+query, demo).Want(t, http.StatusOK)
+	s.Request(t, http.MethodDelete, "/v1/sessions?client=other", demo).Want(t, http.StatusOK)
+	for _, query := range []string{"subject=user:bob", "subject=user:bob&client=demo"} {
+		// If Vault is slow to log the revocation, no time is left for counting.
+		harness.Eventually(t, time.Minute, "a logout has counted its sessions", func() bool {
+			s.StartSession(t, demo, "user:bob")
+			return s.Request(t, http.MethodDelete, "/v1/sessions?"+query, demo).Want(t, http.StatusOK).JSON["revoked"] != 0.0
+		})
 	}
 
 	// With Redis down, the session cannot be stored, so the access token is signed but
