@@ -35,7 +35,7 @@ func TestTwoDeployments(t *testing.T) {
 		}
 	}
 	out := mustRun(t, f, deploy("shop", "shop-es256"))
-	wantWrites(t, f, "sys/mounts/shop-revocations", "transit/keys/shop-es256", "transit/keys/shop-refresh",
+	wantWrites(t, f, "transit/keys/shop-es256", "transit/keys/shop-refresh", "sys/mounts/shop-revocations",
 		"sys/policies/acl/shop-issuer", "sys/policies/acl/shop-keeper", "sys/policies/acl/shop-auditor", "sys/policies/acl/shop-key-operator",
 		"auth/approle/role/shop-issuer", "auth/approle/role/shop-keeper", "shop-revocations/config")
 	if !strings.Contains(out, "\nname: shop\n") {

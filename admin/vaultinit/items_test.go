@@ -35,8 +35,8 @@ func TestByKindGivesEachKindOneRow(t *testing.T) {
 
 	expect.Equal(t, "report", rows(strings.ReplaceAll(out, dir, "DIR")), []string{
 		"created transit engine transit/",
-		"created KV engine signet-revocations/ (revocation log)",
 		"created 3 keys in transit/keys/",
+		"created KV engine signet-revocations/ (revocation log)",
 		"created 4 policies (--dry-run lists each one)",
 		"created auth method approle/",
 		"created 2 AppRoles in auth/approle/role/",
@@ -55,7 +55,6 @@ func TestByKindShowsTheStepsBeforeAFailure(t *testing.T) {
 	wantError(t, err, "transit/keys/legacy")
 	expect.Equal(t, "report", rows(out), []string{
 		"created transit engine transit/",
-		"created KV engine signet-revocations/ (revocation log)",
 		"created key transit/keys/web (ecdsa-p256, key ring for ES256)",
 	})
 }

@@ -58,7 +58,7 @@ func TestServerWithoutMLDSA(t *testing.T) {
 	for version, writes := range map[string][]string{
 		"1.21.2": nil,
 		"2.6.2":  nil,
-		"":       {"sys/mounts/transit", "sys/mounts/signet-revocations"}, // only the attempt reveals that the server lacks ML-DSA
+		"":       {"sys/mounts/transit"}, // only the attempt reveals that the server lacks ML-DSA
 	} {
 		f := newFakeVault()
 		f.stored["sys/health"] = map[string]any{"version": version}
