@@ -5,6 +5,7 @@ import (
 	"crypto/x509/pkix"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -28,6 +29,7 @@ const storingCLI = `vault() (
     policy-write,*) echo "wrote $path"; cp "$1" "policy_$path" ;;
     policy-read,*) cat "policy_$path" 2> /dev/null || { echo "No policy named: $path" >&2; exit 2; } ;;
     read,sys/policy) echo "[default" $(ls | sed -n 's/^policy_//p')"]" ;;
+    read,sys/mounts | read,sys/auth) [ -e "${file}_${field%/}" ] ;;
     read,*/role-id) ;;
     write,*/lookup) echo "map[$(tail -1 "${file%-accessor_lookup}" | sed 's/^metadata=//' | tr =, ': ')]" ;;
     write,*) echo "wrote $path"; printf '%s\n' "$@" >> "$file" ;;
@@ -108,6 +110,35 @@ const (
 )
 
 func newSecretIDs(out string) int { return strings.Count(out, "/secret-id\n") }
+
+// Vault rejects a second request for a mount, and the Vault team would see that error. The tuning
+// of an AppRole mount that other teams share must be skipped too.
+func TestTicketEnablesOnlyMissingMounts(t *testing.T) {
+	t.Parallel()
+	all := []string{"sys/mounts/transit", "sys/mounts/signet-revocations", "sys/auth/approle", lockoutPath}
+	for name, c := range map[string]struct {
+		existing, want []string
+		deny           string
+	}{
+		"empty Vault":           {want: all},
+		"later ticket":          {existing: all[:3]},
+		"before the log":        {existing: []string{all[0], all[2]}, want: all[1:2]},
+		"mounts are unreadable": {deny: "read -field=*/ sys/*", want: all},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			v := ticketVault(t.TempDir())
+			for _, path := range c.existing {
+				v.set(t, path)
+			}
+
+			out, failed := v.run(t, c.deny)
+
+			expect.Equal(t, "failed", failed, false)
+			expect.Equal(t, "writes", regexp.MustCompile(`sys/\S+`).FindAllString(out, -1), c.want)
+		})
+	}
+}
 
 func TestTicketDoesNotTakeOver(t *testing.T) {
 	t.Parallel()
