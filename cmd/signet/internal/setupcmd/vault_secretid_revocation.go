@@ -25,6 +25,7 @@ type selection struct {
 
 	ids, others []secretid.Info // the SecretIDs to revoke, and those that remain
 	allLogins   bool
+	keepsTokens bool // whether [revocation.revokeTokens] left any of the role's tokens
 }
 
 // selectIDs selects the role's SecretIDs by host and by accessor. It returns an error if this
@@ -138,29 +139,16 @@ func (v *revocation) hostUnmatched() bool {
 }
 
 // checkHost returns an error if --for selected no SecretID. With --keeper, an earlier command may
-// have revoked it, and Vault keeps no trace of that, so only another spelling of a listed host
-// is an error.
+// have revoked it. Vault keeps no trace of that, so the name could as well be mistyped, and only a
+// role without any logins proves that the host has none.
 func (v *revocation) checkHost(keeperOnly bool) error {
-	if !v.hostUnmatched() {
+	first := v.roles[0]
+	noLogins := len(first.others) == 0 && !first.keepsTokens
+	if !v.hostUnmatched() || (keeperOnly && noLogins) {
 		return nil
 	}
-	first := v.roles[0]
-	if !keeperOnly {
-		return fmt.Errorf("host %q may still log in under another name: see `%s`", v.host, first.command("list"))
-	}
-
-	for _, id := range first.others {
-		if sameHost(id.Host(), v.host) {
-			return fmt.Errorf("%s has no SecretID for host %q, but has one for %q: if that is the host, repeat the command with that name", first.path, v.host, id.Host())
-		}
-	}
-	return nil
-}
-
-// sameHost reports whether two names differ only in case, or in that one adds a domain.
-func sameHost(a, b string) bool {
-	a, b = strings.ToLower(a)+".", strings.ToLower(b)+"."
-	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
+	return fmt.Errorf("host %q may still log in under another name: see `%s`, and revoke the Vault tokens of an expired SecretID with `%s`",
+		v.host, first.command("list"), first.command("revoke --logins"))
 }
 
 func (v *revocation) summary() string {
@@ -208,6 +196,7 @@ func (v *revocation) revokeTokens(cmd *cobra.Command) (revoked int, err error) {
 		byHost := v.host != "" && login.Host() == v.host // its SecretID may have expired
 		byID := slices.ContainsFunc(s.ids, func(id secretid.Info) bool { return login.Used(&id) })
 		if !s.allLogins && !byHost && !byID {
+			s.keepsTokens = true
 			continue
 		}
 		if err := login.Revoke(ctx, conn); err != nil {

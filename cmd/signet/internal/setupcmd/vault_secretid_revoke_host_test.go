@@ -39,18 +39,15 @@ func TestRevokeHost(t *testing.T) {
 		"with all logins":  {flags: "--for app1 --logins", revoked: "issuer keeper issuer/app1 keeper/app1 issuer/app2"},
 		"unknown host":     {flags: "--for app3", code: failed, want: "no SecretID for host app3"},
 		"already revoked":  {flags: "--for app1 --keeper", routes: noToken, want: `has no SecretID for host "app1"`},
-		"already revoked, unlike a similar host": {
-			flags: "--for app10 --keeper", want: `has no SecretID for host "app10"`,
+		"mistyped keeper": {
+			flags: "--for ap1 --keeper", code: failed, want: "may still log in under another name",
 		},
-		"keeper's host in capitals": {
-			flags: "--for APP1 --keeper", code: failed, want: `has one for "app1"`,
+		"mistyped keeper in a dry run": {
+			flags: "--for ap1 --keeper --dry-run", code: failed, want: "may still log in under another name",
 		},
-		"keeper's host with its domain": {
-			flags: "--for app1.example.com --keeper --dry-run", code: failed, want: `has one for "app1"`,
-		},
-		"keeper's host without its domain": {
-			flags: "--for app3 --keeper", routes: routes{keeperRolePath + "/secret-id-accessor/lookup": secretIDOf("app3.example.com", "keeper")},
-			code: failed, want: `has one for "app3.example.com"`,
+		"mistyped keeper that has only a token": {
+			flags: "--for ap1 --keeper", routes: routes{keeperRolePath + "/secret-id": none},
+			code: failed, want: "may still log in under another name",
 		},
 		"host without a replica": {
 			flags: "--for app1", routes: routes{issuerRolePath + "/secret-id": none},
