@@ -155,6 +155,7 @@ func TestJobThatCannotRunIsRejected(t *testing.T) {
 		"relative":          {results("results"), nowhere},
 		"/tmp":              {results("/tmp/results"), nowhere},
 		"emptyDir":          {volume(", emptyDir: {}"), nowhere},
+		"hostPath":          {volume(", hostPath: {path: /results}"), nowhere},
 		"no source":         {volume(""), nowhere},
 		"inline CSI volume": {volume(", csi: {driver: a}"), nowhere},
 		"read-only NFS":     {volume(", nfs: {server: a, path: /, readOnly: true}"), nowhere},
