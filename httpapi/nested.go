@@ -12,12 +12,12 @@ import (
 // ignored, but the token would then have the defaults, which may be more than the caller wanted.
 func checkNestedParams(params url.Values) error {
 	for name := range params {
-		end := strings.IndexAny(name, "[.") // both libraries can also write scope.0
-		if end < 0 {
+		base := baseName(name)
+		if base == name {
 			continue
 		}
 
-		switch base := name[:end]; base {
+		switch base {
 		case "scope":
 			return issuer.Reject(issuer.InvalidScope, "scope must be one space-separated string, not parameters such as scope[] or scope[0]")
 		case "audience", "resource":
@@ -27,4 +27,35 @@ func checkNestedParams(params url.Values) error {
 		}
 	}
 	return nil
+}
+
+// checkPluralParams rejects the names scopes, audiences and resources, also as arrays, if ignoring
+// them would give the token the defaults. Callers copy these names from clients.yaml, or from
+// their library's settings.
+func checkPluralParams(form url.Values) error {
+	for name := range form {
+		if form.Get(name) == "" {
+			continue
+		}
+
+		switch base := baseName(name); base {
+		case "scopes":
+			if form.Get("scope") == "" {
+				return issuer.Reject(issuer.InvalidScope, "the parameter is named scope, not scopes; send one space-separated string")
+			}
+		case "audiences", "resources":
+			if form.Get("audience") == "" && form.Get("resource") == "" {
+				return issuer.Reject(issuer.InvalidTarget, "the parameter is named %s, not %s; repeat it for each value", strings.TrimSuffix(base, "s"), base)
+			}
+		}
+	}
+	return nil
+}
+
+// baseName returns a parameter's name without the index of an array's element.
+func baseName(name string) string {
+	if end := strings.IndexAny(name, "[."); end >= 0 { // axios and qs can also write scope.0
+		return name[:end]
+	}
+	return name
 }
