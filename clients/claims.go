@@ -125,3 +125,8 @@ func claimsSetting(item *strictyaml.Map, remedy string) []claim {
 	slices.SortFunc(required, compareClaims)
 	return required
 }
+
+// CanSendDetails reports whether the client may send authorization_details with a refresh.
+func (c *Client) CanSendDetails() bool {
+	return c.Allows(GrantIssue) && c.AllowsClaim("authorization_details")
+}

@@ -159,6 +159,19 @@ func TestRefreshDoesNotDropDetails(t *testing.T) {
 	s.wantError(s.refresh("login", refreshToken), http.StatusBadRequest, "invalid_grant")
 }
 
+func TestRefreshDoesNotDropDetailsOfEarlierRefresh(t *testing.T) {
+	t.Parallel()
+	s := newLoginServer(t, "claims: [authorization_details]")
+	withDetails := func(refreshToken string) *httptest.ResponseRecorder {
+		return s.requestToken(`"refresh_token": "` + refreshToken + `", "claims": {"authorization_details": ` + allDetails + "}")
+	}
+
+	refreshToken, _ := s.parseTokens(withDetails(s.startSession(`"label": "Firefox"`)))
+
+	s.wantError(s.refresh("login", refreshToken), http.StatusBadRequest, "invalid_authorization_details")
+	wantDetails(t, withDetails(refreshToken), allDetails, "")
+}
+
 func TestRefreshTokenHasNoAudience(t *testing.T) {
 	t.Parallel()
 	s := newLoginServer(t, "introspect: true")

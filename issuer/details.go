@@ -19,11 +19,6 @@ func hasDetails(claims map[string]json.RawMessage) bool {
 	return claims[detailsClaim] != nil && string(claims[detailsClaim]) != "null"
 }
 
-// canSendDetails reports whether the client may send authorization_details with a refresh.
-func canSendDetails(client *clients.Client) bool {
-	return client.Allows(clients.GrantIssue) && client.AllowsClaim(detailsClaim)
-}
-
 // inheritedClaims returns those of a subject token's claims that the client's policy allows. It
 // fails rather than drop authorization_details, without which an API might allow everything.
 func inheritedClaims(client *clients.Client, all map[string]json.RawMessage) (map[string]json.RawMessage, *Error) {

@@ -75,7 +75,7 @@ func suspension(registry *clients.Registry, client *clients.Client, s *refresh.S
 		return refresh.CauseSubject, nil
 	case forbidsAllAudiences(client, s.Audience):
 		return refresh.CauseAudience, nil
-	case !slices.ContainsFunc(client.CanonicalAudiences(s.Audience), keepsScope), s.HasDetails && !canSendDetails(client):
+	case !slices.ContainsFunc(client.CanonicalAudiences(s.Audience), keepsScope), s.HasDetails && !client.CanSendDetails():
 		return refresh.CauseScope, nil
 	}
 	return "", nil

@@ -5,9 +5,9 @@ import (
 	"errors"
 )
 
-// A session that began without a proof-of-possession key can be bound to one by a refresh. That
-// is the only change ever made to a record's body. It happens in the commit that rotates the
-// token, so of two concurrent refreshes with different keys, only one succeeds.
+// A refresh can restrict its session, by binding it to a proof-of-possession key or by adding
+// authorization_details. Those are the only changes ever made to a record's body. They happen in the
+// commit that rotates the token, so of two concurrent refreshes with different keys, only one succeeds.
 
 // Bind has Commit bind the session to the key with the given thumbprint. It does nothing if the key
 // is empty or the session is already bound.
@@ -16,7 +16,16 @@ func (a *Attempt) Bind(key string) {
 		return
 	}
 	a.Session.BoundKey, a.Session.BoundLate = key, true
-	a.boundBody = encodeBody(&a.Session)
+	a.newBody = encodeBody(&a.Session)
+}
+
+// RequireDetails has Commit set the session's HasDetails.
+func (a *Attempt) RequireDetails() {
+	if a.Session.HasDetails {
+		return
+	}
+	a.Session.HasDetails = true
+	a.newBody = encodeBody(&a.Session)
 }
 
 // checkKey rejects a refresh whose key is not the session's.
@@ -36,15 +45,15 @@ func (s *Store) checkKey(ctx context.Context, a *Attempt, key string) error {
 	return invalid(CauseKey)
 }
 
-var errJustBound = errors.New("a concurrent refresh has bound the session to a key")
+var errJustRestricted = errors.New("a concurrent refresh has bound the session to a key, or added authorization_details")
 
 // rejectChanged returns the error for a record whose body has changed since the check. Either a
-// concurrent refresh has bound the session, and a retry is checked against that key, or someone has
-// tampered with the record.
+// concurrent refresh has restricted the session, and a retry is checked against that restriction, or
+// someone has tampered with the record.
 func (s *Store) rejectChanged(ctx context.Context, a *Attempt, v verdict) error {
 	if _, err := s.sessionFrom(ctx, a.sid, v); causeOf(err) == CauseTampered {
 		s.report(ctx, a.event(EventTampered, v))
 		return err
 	}
-	return unavailable("evaluating a refresh token", errJustBound)
+	return unavailable("evaluating a refresh token", errJustRestricted)
 }

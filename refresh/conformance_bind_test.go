@@ -8,13 +8,14 @@ import (
 	"signet/testutil/expect"
 )
 
-// bindTests cover sessions that a refresh binds to a key.
+// bindTests cover sessions that a refresh restricts.
 var bindTests = map[string]func(*fixture){
 	"FirstKeyBinds":              firstKeyBinds,
 	"RetryBinds":                 retryBinds,
 	"ConcurrentBindings":         concurrentBindings,
 	"BindingKeepsTheSession":     bindingKeepsTheSession,
 	"ReplayRevealsStolenBinding": replayRevealsStolenBinding,
+	"DetailsBesideBinding":       detailsBesideBinding,
 }
 
 const browserKey, otherKey = "the browser's key", "another key"
@@ -113,4 +114,22 @@ func replayRevealsStolenBinding(f *fixture) {
 
 	f.wantCause(err, refresh.CauseReuse)
 	f.wantInactive(session.SID)
+}
+
+// A refresh that was checked before the details were added must not pass without them.
+func detailsBesideBinding(f *fixture) {
+	first, _ := f.create()
+	without, with := f.checkAndBind(first, browserKey), f.checkAndBind(first, browserKey)
+	with.RequireDetails()
+	second, _, err := f.store.Commit(f.ctx(), with)
+	f.must(err)
+
+	if _, _, err := f.store.Commit(f.ctx(), without); !errors.Is(err, refresh.ErrUnavailable) {
+		f.t.Errorf("got %v, want ErrUnavailable", err)
+	}
+	found, err := f.store.Inspect(f.ctx(), second, client)
+	f.must(err)
+	expect.Equal(f.t, "HasDetails", found.HasDetails, true)
+	expect.Equal(f.t, "BoundKey", found.BoundKey, browserKey)
+	f.wantNoEvents()
 }
