@@ -210,8 +210,9 @@ func (g *tlsGateway) startNginxWithCache(t *testing.T) *harness.Child {
 
 func (g *tlsGateway) nginxEdits(t *testing.T) []string {
 	t.Helper()
+	listen := strings.NewReplacer("443", g.listen, "/etc/nginx", g.dir).Replace(nginxListen)
 	return []string{
-		"listen " + g.listen + ";\n", g.page.gatewayFile(t, "nginx-certificates.conf", "443", g.listen, "/etc/nginx", g.dir),
+		"listen " + g.listen + ";\n", listen + g.page.gatewayFile(t, "nginx-certificates.conf"),
 		"&scope=$required_scope", certificateParameter,
 	}
 }

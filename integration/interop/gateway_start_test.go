@@ -38,6 +38,12 @@ const (
 	// The examples expect Signet's certificate to have this name, and a CA in this file.
 	exampleName   = "tokens.example.com"
 	exampleCAFile = "/etc/signet-ca.pem"
+
+	exampleAPI = "127.0.0.1:8081"
+
+	// Most tests replace these listeners with plain ones, so that they can send raw requests.
+	nginxListen = "listen 443 ssl;\n    ssl_certificate /etc/nginx/tls.pem;\n    ssl_certificate_key /etc/nginx/tls-key.pem;\n"
+	haproxyBind = "bind :443 ssl crt /etc/haproxy/tls-and-key.pem ciphers ECDHE+AESGCM:ECDHE+CHACHA20"
 )
 
 // A gatewayStarter starts a gateway example with the given edits.
@@ -82,7 +88,7 @@ func haproxyParameters(text string) (edits []string) {
 func startNginx(t *testing.T, addresses gatewayAddresses, edits ...string) *harness.Child {
 	t.Helper()
 	return runNginx(t, editExample(t, nginxExample, addresses,
-		[]string{"listen 8080", "listen " + addresses.listen, "api.example.com:8080", addresses.api}, edits))
+		[]string{nginxListen, "listen " + addresses.listen + ";\n", exampleAPI, addresses.api}, edits))
 }
 
 // runNginx starts nginx with the given lines in its http block.
@@ -114,7 +120,7 @@ func startCaddy(t *testing.T, addresses gatewayAddresses, edits ...string) *harn
 	t.Helper()
 	caddy := harness.NeedProgram(t, "caddy", "caddy")
 	site := editExample(t, caddyExample, addresses,
-		[]string{"api.example.com {", "http://" + addresses.listen + " {", "orders.example.com:8080", addresses.api}, edits)
+		[]string{"api.example.com {", "http://" + addresses.listen + " {", exampleAPI, addresses.api}, edits)
 	dir := t.TempDir()
 	file := testutil.WriteIn(t, dir, "Caddyfile", "{\n\tadmin off\n\tauto_https off\n\tdefault_bind 127.0.0.1\n}\n"+site)
 	return harness.StartChild(t, "caddy", "env", "HOME="+dir, caddy, "run", "--adapter", "caddyfile", "--config", file)
@@ -134,7 +140,7 @@ func startHAProxyWithLua(t *testing.T, addresses gatewayAddresses, luaEdits []st
 	lua := readPage(t, "integrate/gateways.md", "").gatewayFile(t, "haproxy.lua", append([]string{"abns@signet", socket}, luaEdits...)...)
 	testutil.WriteIn(t, dir, "haproxy.lua", lua)
 	config := haproxyDefaults + editExample(t, haproxyExample, addresses,
-		[]string{"/etc/haproxy", dir, "abns@signet", socket, "bind :8080", "bind " + addresses.listen}, edits) +
+		[]string{haproxyBind, "bind " + addresses.listen, "/etc/haproxy", dir, "abns@signet", socket}, edits) +
 		"backend api\n    server api " + addresses.api + "\n"
 	return runHAProxy(t, config)
 }
@@ -165,7 +171,7 @@ func (p page) startLocalHAProxy(t *testing.T, addresses gatewayAddresses, edits 
 func (p page) startHAProxyWithKeys(t *testing.T, addresses gatewayAddresses, dir string, edits ...string) *harness.Child {
 	t.Helper()
 	config := haproxyDefaults +
-		p.gatewayFile(t, "haproxy-keys.cfg", append([]string{"/etc/haproxy/signet", dir, "bind :8080", "bind " + addresses.listen}, edits...)...) +
+		p.gatewayFile(t, "haproxy-keys.cfg", append([]string{"/etc/haproxy/signet", dir, haproxyBind, "bind " + addresses.listen}, edits...)...) +
 		"backend billing\n    server billing " + addresses.api + "\n"
 	return runHAProxy(t, config)
 }

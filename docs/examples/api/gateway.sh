@@ -7,5 +7,5 @@ set -eu
 . .devstack/env
 printf '{\n\tadmin off\n\tdefault_bind 127.0.0.1\n}\n' > .devstack/Caddyfile
 sed -e '/tls_/d' -e 's|^api.example.com|http://127.0.0.1:8091|' -e "s|signet-[01].example.com:8080|$SIGNET_URL|g" \
-  -e 's|orders.example.com:8080|127.0.0.1:8092|' -e 's|/orders|/me|' docs/examples/gateways/Caddyfile >> .devstack/Caddyfile
+  -e 's|reverse_proxy 127.0.0.1:8081|reverse_proxy 127.0.0.1:8092|' -e 's|/orders|/me|' docs/examples/gateways/Caddyfile >> .devstack/Caddyfile
 exec caddy run --config .devstack/Caddyfile
