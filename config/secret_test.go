@@ -29,6 +29,8 @@ func TestSecretRead(t *testing.T) {
 		"inner spaces":    {file(" a b "), " a b"},
 		"UTF-16":          {file(testutil.UTF16("hvs.abc\r\n")), "hvs.abc"},
 		"byte order mark": {file("\ufeffhvs.abc\n"), "hvs.abc"},
+		"Windows-1252":    {file("s3cret\xfc\n"), "s3cret\xfc"},
+		"random bytes":    {file("\x9c\x00\xff\x17"), "\x9c\x00\xff\x17"},
 		"variable":        {config.Secret{Env: "SIGNET_TEST_SECRET"}, "from env"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -44,7 +46,7 @@ func TestSecretRead(t *testing.T) {
 	}{
 		"empty file":                {file(""), "is empty"},
 		"only line breaks":          {file("\n\n"), "is empty"},
-		"Windows-1252":              {file("s3cret\xfc\n"), "line 1: invalid UTF-8; save the file as plain UTF-8"},
+		"line appended to UTF-16":   {file(testutil.UTF16("s3cret\r\n") + "b\n"), "more than one line"},
 		"two lines":                 {file("s3cret\nb\n"), "more than one line"},
 		"too long":                  {file(strings.Repeat("s3cret", 20000)), "longer than"},
 		"byte order mark, too long": {file("\ufeff" + strings.Repeat("s3cret", 20000)), "longer than"},

@@ -90,8 +90,8 @@ func TestKeeperCheck(t *testing.T) {
 		"valid":             {keeperSection, "hvs.KEEPER", "--check", clitest.ExitOK, "is valid"},
 		"unknown setting":   {keeperSection + "refresh: {nap: 1}", "hvs.KEEPER", "--check --without-secrets", clitest.ExitFound, "refresh.nap"},
 		"no keeper section": {"", "hvs.KEEPER", "--check", clitest.ExitFound, "has no keeper section"},
-		"unusable secret":   {keeperSection, "\xe4", "--check", clitest.ExitFound, "keeper.vault.auth.token_file"},
-		"skipped secret":    {keeperSection, "\xe4", "--check --without-secrets", clitest.ExitOK, "is valid"},
+		"unusable secret":   {keeperSection, "a\nb", "--check", clitest.ExitFound, "keeper.vault.auth.token_file"},
+		"skipped secret":    {keeperSection, "a\nb", "--check --without-secrets", clitest.ExitOK, "is valid"},
 		"unset variable":    {keeperSection + "ops: {address: {env: T_UNSET}}", "hvs.KEEPER", "--check", clitest.ExitFound, "T_UNSET"},
 		"no --check":        {keeperSection, "hvs.KEEPER", "--without-secrets", clitest.ExitUsage, "requires --check"},
 	} {
