@@ -32,7 +32,7 @@ func (r *revocation) awaitReplicas(ctx context.Context, kids []string) (dropped 
 		return "", fmt.Errorf(done+"the replicas have not confirmed it, so check the keys on their /status pages: %w", err)
 	}
 
-	missedErr := errors.Join(r.checkOtherKeys(reports), r.checkLostKeys(ctx, reports))
+	missedErr := r.checkCoverage(ctx, reports)
 	if names := reports.Using(kids); names != "" {
 		err := fmt.Errorf(done+"these replicas have not dropped the keys: %s; restart any of them that is still running, before you refresh an API's JWKS or a mirror", names)
 		return "", errors.Join(err, missedErr)
@@ -49,7 +49,14 @@ func (r *revocation) rehearseReplicas(ctx context.Context) error {
 		r.warn("cannot check that %s has all of the replicas' keys: %v", r.cfg.Path(), err)
 		return nil
 	}
-	return errors.Join(r.checkOtherKeys(reports), r.checkLostKeys(ctx, reports))
+	return r.checkCoverage(ctx, reports)
+}
+
+// checkCoverage fails if the replicas have a key that the plan misses.
+func (r *revocation) checkCoverage(ctx context.Context, reports *replicas.Comparison) error {
+	otherErr := r.checkOtherKeys(reports)
+	lostErr := r.checkLostKeys(ctx, reports)
+	return errors.Join(otherErr, lostErr)
 }
 
 func (r *revocation) checkOtherKeys(reports *replicas.Comparison) error {
