@@ -15,11 +15,9 @@ import (
 	"signet/testutil/testenv"
 )
 
-// The release that the upgrade test starts from.
-var (
-	previousVersion = harness.PreviousRelease.Version
-	previousCommit  = harness.PreviousRelease.Commit
-)
+// previousTag is the image tag of the release that the upgrade test starts from. It is not that
+// release's version, which this tree shares until it is released.
+const previousTag = "previous"
 
 const instructions = "see integration/cluster/doc.go for an example with kind"
 
@@ -75,7 +73,7 @@ func loadImages(t *testing.T, previousBinary string) {
 	var images []string
 	for name, dockerfile := range map[string]string{
 		"signet:" + testutil.Version(t): "FROM " + current,
-		"signet:" + previousVersion:     "FROM " + current + "\nCOPY signet /signet",
+		"signet:" + previousTag:         "FROM " + current + "\nCOPY signet /signet",
 		"vault:test":                    "FROM " + cmp.Or(os.Getenv("VAULT_IMAGE"), "signet-vault:dev"),
 		"redis:test":                    "FROM " + cmp.Or(os.Getenv("REDIS_IMAGE"), "signet-redis:dev"),
 		"orders:1.0.0":                  "FROM scratch\nCOPY workload /\nUSER 65532:65532\nENTRYPOINT [\"/workload\"]",

@@ -40,7 +40,8 @@ func (s *site) install() {
 	s.wantFailure(replica, "issuer: Vault rejected the credentials")
 
 	s.step("prepare Vault with the operator token")
-	s.prepareVault("signet")
+	s.enableKubernetesAuth()
+	s.initVault("signet", "deploy")
 	s.awaitRollout()
 }
 

@@ -157,20 +157,28 @@ func (s *site) vaultToken(policy string) string {
 	return s.vaultWrite("auth/token/create", map[string]any{"policies": []string{policy}}).Auth.ClientToken
 }
 
-// prepareVault runs step 2 of the guide with the given signet program and the documented operator
-// token. It sends the administrator's commands to Vault's API, so the Vault CLI is not needed.
-func (s *site) prepareVault(signet string) {
+// enableKubernetesAuth sends the administrator's commands in step 4 of the guide to Vault's API, so
+// the Vault CLI is not needed.
+func (s *site) enableKubernetesAuth() {
 	s.t.Helper()
-	policy := testutil.ReadFile(s.t, filepath.Join(testutil.Root(), "deploy", "vault", "operator.hcl"))
-	s.vaultWrite("sys/policies/acl/signet-operator", map[string]any{"policy": string(policy)})
-	operator := "export VAULT_TOKEN=" + s.vaultToken("signet-operator") + "\n"
-	for line := range strings.Lines(s.guide.BlockWith(s.t, "--keeper-bound-to", "signet vault init", "'"+signet+"' vault init")) {
+	for line := range strings.Lines(s.guide.BlockWith(s.t, "--keeper-bound-to")) {
 		switch words := strings.Fields(line); {
 		case strings.HasPrefix(line, "vault auth enable "):
 			s.vaultWrite("sys/auth/"+words[3], map[string]any{"type": words[3]})
 		case strings.HasPrefix(line, "vault write "):
 			s.runVaultWrite(line)
-		default:
+		}
+	}
+}
+
+// initVault runs the rest of step 4 with the given signet program, and with a token that has the
+// operator policy in the directory deploy.
+func (s *site) initVault(signet, deploy string) {
+	s.t.Helper()
+	s.vaultWrite("sys/policies/acl/signet-operator", map[string]any{"policy": s.run("cat " + deploy + "/vault/operator.hcl")})
+	operator := "export VAULT_TOKEN=" + s.vaultToken("signet-operator") + "\n"
+	for line := range strings.Lines(s.guide.BlockWith(s.t, "--keeper-bound-to", "signet vault init", "'"+signet+"' vault init")) {
+		if !strings.HasPrefix(line, "vault ") {
 			s.run(operator + line)
 		}
 	}
@@ -220,7 +228,7 @@ func (s *site) syncClients() {
 	s.run("kubectl -n signet annotate pods --overwrite" + replicas + "example.com/sync=" + rand.Text())
 }
 
-// newClient runs step 3 of the guide for the given ID. It returns the entry as a YAML list item
+// newClient runs the guide's `signet client new` for the given ID. It returns the entry as a YAML list item
 // and the credentials as ID:SECRET.
 func (s *site) newClient(id string) (entry, credentials string) {
 	s.t.Helper()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"signet/integration/harness"
 	"signet/testutil"
 	"signet/testutil/doctest"
 )
@@ -56,7 +57,7 @@ func testUpgrade(s *site, previousBinary string) {
 }
 
 func (u *upgradeTest) installPrevious(binary string) {
-	u.step("install " + previousVersion)
+	u.step("install " + harness.PreviousRelease.Version)
 	var credentials, retiredEntry string
 	u.loadEntry, credentials = u.newClient("load")
 	retiredEntry, u.retiredCredentials = u.newClient("retired")
@@ -68,10 +69,11 @@ config:
   redis: {tls: {ca_cert: /etc/signet/secrets/ca/ca.crt}}`)
 	// Like cert-manager's CA Secret, this Secret holds the private key too.
 	u.run(`kubectl -n signet create secret generic ca --from-file=ca.crt=tls.crt --from-file=tls.key
-		mkdir previous; git -C "$ROOT" archive ` + previousCommit + " deploy | tar -x -C previous")
-	u.run(u.guide.BlockWith(u.t, "helm install", "deploy/chart", "previous/deploy/chart"))
-	u.prepareVault(binary)
-	u.awaitVersion(previousVersion)
+		mkdir previous; git -C "$ROOT" archive ` + harness.PreviousRelease.Commit + " deploy | tar -x -C previous")
+	u.run(u.guide.BlockWith(u.t, "helm install", "deploy/chart", "previous/deploy/chart --set image.tag="+previousTag))
+	u.enableKubernetesAuth()
+	u.initVault(binary, "previous/deploy")
+	u.awaitVersion(previousTag)
 	u.auditStart = time.Now()
 	u.startWorkload("traffic", `[traffic, "`+credentials+`", "`+u.serviceURL()+`"]`)
 }
@@ -112,6 +114,10 @@ func (u *upgradeTest) caKeyMounted() bool {
 }
 
 func (u *upgradeTest) upgrade() {
+	u.wantRejected("--set 'clients[1].nonsense=1'", "pre-upgrade hooks failed")
+	u.await(u.guide.Code(u.t, "Upgrade checks", 0), `clients\[retired\]\.nonsense`)
+
+	u.initVault("signet", "deploy")
 	u.run(doctest.Read(u.t, "docs/operate/upgrade.md").BlockWith(u.t, "helm upgrade"))
 	u.awaitVersion(testutil.Version(u.t))
 	if u.caKeyMounted() {
@@ -154,12 +160,12 @@ func (u *upgradeTest) rollBackTo(revision string) {
 // rollBack runs while the Job of the last rejected upgrade still exists.
 func (u *upgradeTest) rollBack() {
 	u.rollBackTo("1")
-	u.awaitVersion(previousVersion)
+	u.awaitVersion(previousTag)
 }
 
 // upgradeToRings passes --reuse-values, which hides the new chart's default values.
 func (u *upgradeTest) upgradeToRings() {
-	u.setValues("algorithm: ''\nconfig: {rings: [" + ring + "]}")
+	u.setValues("image: {tag: ''}\nalgorithm: ''\nconfig: {rings: [" + ring + "]}")
 	u.enableAudit()
 	u.run(u.upgradeCommand("--reuse-values"))
 	u.awaitVersion(testutil.Version(u.t))
