@@ -49,6 +49,24 @@ func TestRevocationSurvivesRestoreAndRestart(t *testing.T) {
 	})
 }
 
+// Users keep logging out between the loss of Redis's data and the restore of a backup.
+func TestRevocationInEmptyRedisSurvivesRestore(t *testing.T) {
+	t.Parallel()
+	forEachRevocation(t, func(w *world, p *process, r revocation, revoked, other *user) {
+		if r.name == "reuse" { // only the session's record shows it
+			return
+		}
+		restore := w.shards[0].backUp()
+		w.shards[0].FlushAll()
+		w.must(r.revoke(w.t.Context(), p, revoked))
+
+		restore()
+		p = w.startSynced()
+		w.wantAccess(p, revoked, everything&^r.ends)
+		w.wantAccess(p, other, everything)
+	})
+}
+
 // Another replica trusts the restored server before the log has the revocation.
 func TestRestoreDuringRevocationDoesNotUndoIt(t *testing.T) {
 	t.Parallel()
