@@ -285,9 +285,7 @@ func TestRunErasesExpiredEntries(t *testing.T) {
 		f.add(time.Minute, "gone1", "gone2", "gone3")
 		f.add(24*time.Hour, "kept1", "kept2")
 		f.add(time.Minute, "gone4")
-		ctx, cancel := context.WithTimeout(f.t.Context(), 11*time.Minute)
-		defer cancel()
-		f.must(f.Run(ctx))
+		f.runFor(11 * time.Minute)
 
 		if text := f.stored(); strings.Contains(text, "gone") {
 			f.t.Errorf("expired entries remain: %s", text)
@@ -312,6 +310,14 @@ func TestWrongClockErasesNothing(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestResponseWithoutDateLeavesClockAlone(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.vault.OmitDate(true)
+		f.read()
+		expect.Equal(f.t, "offset", time.Until(f.Now()), 0)
+	})
 }
 
 func TestKIDsAndLogoutOfAllUsersOnlyGrow(t *testing.T) {
@@ -341,6 +347,20 @@ func TestKIDBeyondTheLimitIsAnError(t *testing.T) {
 
 		_, err = f.Append(f.t.Context(), Change{KIDs: []string{kid}})
 		f.wantError(err, errTooManyKIDs)
+
+		before := f.vault.Calls("write", path+"/head")
+		f.must(f.AppendKIDs(f.t.Context(), kids[:1]))
+		f.wantError(f.AppendKIDs(f.t.Context(), []string{kid}), errTooManyKIDs)
+		expect.Equal(f.t, "writes that can add nothing", f.vault.Calls("write", path+"/head")-before, 0)
+	})
+}
+
+// Every reader would discard it, so the key would not be revoked.
+func TestMalformedKIDIsNotAcknowledged(t *testing.T) {
+	run(t, func(f *fixture) {
+		if _, err := f.Append(f.t.Context(), Change{KIDs: []string{kid, "junk"}}); err == nil {
+			f.t.Error("got no error")
+		}
 	})
 }
 
@@ -359,9 +379,7 @@ func TestInvalidPartsAreDiscardedPermanently(t *testing.T) {
 	run(t, func(f *fixture) {
 		ahead, expires := time.Now().Add(2*time.Hour).UnixMilli(), time.Now().Add(9*time.Hour).Unix()
 		f.overwrite("head", fmt.Sprintf(`{"v":1,"log":"x","kids":["junk",%q],"logout_all":%d,"writes":[{"tag":"t","entries":[7,null,"junk","sessions %[2]d %d ahead","token 0 %[3]d good"]}]}`, kid, ahead, expires))
-		ctx, cancel := context.WithTimeout(f.t.Context(), time.Second)
-		defer cancel()
-		f.must(f.Run(ctx))
+		f.runFor(time.Second)
 		time.Sleep(3 * time.Hour)
 
 		expect.Equal(f.t, "keys", f.keysAfter(Position{}), []string{"good"})
@@ -381,9 +399,7 @@ func TestQueueIsWrittenWhenVaultReturns(t *testing.T) {
 		expect.Equal(f.t, "queued", testutil.MetricSum(f.t, f.metrics, "signet_revocations_unconfirmed"), 3)
 
 		f.vault.Seal(false)
-		ctx, cancel := context.WithTimeout(f.t.Context(), time.Second)
-		defer cancel()
-		f.must(f.Run(ctx))
+		f.runFor(time.Second)
 		expect.Equal(f.t, "keys", slices.Sorted(slices.Values(f.keysAfter(Position{}))), []string{"a", "b", "c"})
 		expect.Equal(f.t, "queued afterward", f.Status().Queued, 0)
 	})
@@ -451,16 +467,21 @@ func TestUnreadableLogIsReplaced(t *testing.T) {
 	}
 }
 
-func TestWriteToDeletedHeadNamesTheRemedy(t *testing.T) {
-	run(t, func(f *fixture) {
-		f.add(time.Hour, "a")
-		_, err := f.vault.Delete(f.t.Context(), path+"/head")
-		f.must(err)
+func TestWriteToDeletedSecretNamesTheRemedy(t *testing.T) {
+	for _, name := range []string{"head", "0"} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.overwrite("0", "old")
+				f.add(time.Hour, "a")
+				_, err := f.vault.Delete(f.t.Context(), path+"/"+name)
+				f.must(err)
 
-		_, err = f.Append(f.t.Context(), Change{})
-		f.wantError(err, ErrUnreadable)
-		expect.Equal(f.t, "names vault init", strings.Contains(Remedy(err), "signet vault init"), true)
-	})
+				_, err = f.Append(f.t.Context(), change(time.Hour, "b"))
+				f.wantError(err, ErrUnreadable)
+				expect.Equal(f.t, "names vault init", strings.Contains(Remedy(err), "signet vault init"), true)
+			})
+		})
+	}
 }
 
 // version1 accepts every write and returns nothing, like a KV engine without versions.

@@ -74,11 +74,7 @@ func (l *Log) Check(ctx context.Context) error {
 
 	// Start with the newest segment, and stop at any that a busy log has dropped meanwhile.
 	for number := head.segment.Number - 1; number >= head.segment.First; number-- {
-		_, err := l.loadFull(ctx, head.segment, number)
-		if !errors.Is(err, ErrUnreadable) && err != nil {
-			return err
-		}
-		if err != nil {
+		if _, err := l.loadFull(ctx, head.segment, number); err != nil {
 			if current, readErr := l.Read(ctx); readErr != nil || current.segment.First > number {
 				return readErr
 			}

@@ -92,3 +92,12 @@ func TestDistantWriterGetsItsTurn(t *testing.T) {
 		writers.Wait()
 	})
 }
+
+func TestTurnThatCannotBeReadIsIgnored(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.failReads(turnName)
+		f.askForTurn(f.t.Context())
+		f.add(time.Hour, "a")
+		expect.Equal(f.t, "turns", f.vault.Calls("write", path+"/"+turnName), 0)
+	})
+}
