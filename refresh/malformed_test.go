@@ -55,6 +55,16 @@ func TestMalformedRecordHeader(t *testing.T) {
 	}
 }
 
+// Listing skips the MAC, so it can meet any text, and must still encode the session as JSON.
+func TestMalformedActor(t *testing.T) {
+	t.Parallel()
+	for actor, want := range map[string]error{`{"sub":"admin"}`: nil, `{"sub":`: errMalformedBody} {
+		if err := new(Session).decodeLines(encodeLines(&Session{Actor: []byte(actor)})); !errors.Is(err, want) {
+			t.Errorf("%s: got error %v, want %v", actor, err, want)
+		}
+	}
+}
+
 func TestMalformedCursor(t *testing.T) {
 	t.Parallel()
 	for prefix, want := range map[string]error{"1 5 ": nil, "1 +5 ": ErrInvalidCursor, "5 ": ErrInvalidCursor} {

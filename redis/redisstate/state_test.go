@@ -96,6 +96,7 @@ func TestOutage(t *testing.T) {
 		"Retirements.Load":      func(ctx context.Context) error { _, _, err := s.Retirements.Load(ctx, "x"); return err },
 		"KeeperLease":           func(ctx context.Context) error { _, err := s.KeeperLease(time.Minute).Hold(ctx); return err },
 		"HasKeeper":             func(ctx context.Context) error { _, err := s.HasKeeper(ctx); return err },
+		"DefaultRing.Load":      func(ctx context.Context) error { _, _, err := s.DefaultRing.Load(ctx); return err },
 	} {
 		if err := call(t.Context()); !errors.Is(err, redisstate.ErrUnavailable) {
 			t.Errorf("%s: got %v, want ErrUnavailable", name, err)
