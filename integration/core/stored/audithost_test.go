@@ -1,6 +1,7 @@
 package stored_test
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -73,6 +74,39 @@ func checkAuditHost(t *testing.T, dir string) {
 	}
 	expect.Equal(t, "days", got, want)
 	reconcileAPILog(t, h, program, 0)
+
+	// Releases before 0.22.0 stored nothing about a day's files.
+	if bytes.Contains(testutil.ReadFile(t, resultPath(dir, cleanDay)), []byte(`"files"`)) {
+		checkClosedDay(t, dir, program)
+	}
+}
+
+func resultPath(dir string, day int) string {
+	return filepath.Join(dir, "results", midnightOf(day).Format(time.DateOnly)+".json")
+}
+
+// checkClosedDay checks that the result of the clean day holds while its files keep their times: a run
+// leaves it alone, and it vouches for the day's tokens without Vault's log.
+func checkClosedDay(t *testing.T, dir, program string) {
+	t.Helper()
+	h := openAuditHost(t, dir)
+	setLogTimes(t, h)
+	h.WantDays(t, program, auditUntil, statesAfterRun)
+	expect.Equal(t, "result of the clean day", string(testutil.ReadFile(t, resultPath(h.Dir, cleanDay))), string(testutil.ReadFile(t, resultPath(dir, cleanDay))))
+
+	must(t, os.Remove(filepath.Join(h.Dir, "vault."+midnightOf(cleanDay).Format("20060102"))))
+	h.Run(t, program, "audit", "tokens", "--since", auditSince.Format(time.RFC3339), "--until", midnightOf(cleanDay+1).Format(time.RFC3339)).Want(t, 0)
+}
+
+// setLogTimes gives the logs the modification time that they had in the recording. Git does not keep
+// it, so a run on any other copy checks the closed days again.
+func setLogTimes(t *testing.T, h audithost.Host) {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(h.Dir, "*.2*"))
+	must(t, err)
+	for _, path := range paths {
+		must(t, os.Chtimes(path, auditUntil, auditUntil))
+	}
 }
 
 // openAuditHost returns a copy of a recorded host.
@@ -120,6 +154,7 @@ func TestRecordAuditHost(t *testing.T) {
 	testutil.WriteFile(t, records, strings.Join(slices.Delete(lines, 2, len(lines)-2), ""))
 	days := h.WantDays(t, program, auditUntil, "clean open open open open open")
 	testutil.WriteFile(t, records, complete)
+	setLogTimes(t, h)
 
 	h.Accept(t, program, days[acceptedByID].Findings[0].ID)
 	h.Accept(t, program, days[acceptedWhole].ID)

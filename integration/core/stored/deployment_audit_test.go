@@ -165,6 +165,15 @@ func (s *site) checkReport(t *testing.T) {
 	expect.Equal(t, "tokens", report.Summary.Tokens, len(s.JTIs))
 }
 
+// checkTrace verifies the token of the revoked key, which only the records still have.
+func (s *site) checkTrace(t *testing.T) {
+	var report struct {
+		Check struct{ Result string } `json:"signature_check"`
+	}
+	decode(t, s.run(t, 0, s.auditArgs("trace", recordsFile, s.Inactive["revoked key"], "-o", "json")...), &report)
+	expect.Equal(t, "signature", report.Check.Result, "valid")
+}
+
 // checkFingerprint checks that an upgrade does not look like a change of the clients.
 func (s *site) checkFingerprint(t *testing.T) {
 	var current uint32

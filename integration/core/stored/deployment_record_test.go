@@ -3,9 +3,12 @@ package stored_test
 import (
 	"bytes"
 	"compress/gzip"
+	"crypto/ecdsa"
+	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -27,13 +30,26 @@ var keyTimes = harness.KeyTimes{
 
 const maxWait = 30 * time.Second
 
+const providerURL = "https://idp.example.com"
+
+// portalEntry continues the clients file with a client whose users log in at an identity provider.
+const portalEntry = `  - id: portal
+    secrets: [%q]
+    grants: [token_exchange, refresh_token]
+    users: [{issuer: idp, audience: portal, claims: {groups: staff}}]
+    audiences: ["https://api.example.com"]
+issuers: [{name: idp, issuer: %q, jwks: %s}]
+`
+
 func TestRecordDeployment(t *testing.T) {
 	harness.OnlyOn(t, harness.Process) // needs Vault's audit log and raw storage
 	t.Parallel()
-	r := &recorder{}
+	key, jwks := harness.NewClusterKey(t)
+	r := &recorder{portal: harness.NewClient(t, "portal"), providerKey: key}
 	r.stack = harness.New(t, &harness.Options{
 		Audit: true, Keeper: true, RetryOn503: true, Times: &keyTimes,
-		Rings: []harness.Ring{{Name: esRing, Algorithm: "ES256"}, {Name: hsRing, Algorithm: "HS256"}},
+		Rings:   []harness.Ring{{Name: esRing, Algorithm: "ES256"}, {Name: hsRing, Algorithm: "HS256"}},
+		Clients: fmt.Sprintf(portalEntry, r.portal.Hash, providerURL, jwks),
 		EditConfig: func(config string) string {
 			config = regexp.MustCompile(`(?m)^issuer: .*`).ReplaceAllString(config, "issuer: "+issuerURL)
 			return regexp.MustCompile(`(?m)^keys: \{`).ReplaceAllString(config, "${0}cache_file: "+cacheFile+", ")
@@ -41,9 +57,13 @@ func TestRecordDeployment(t *testing.T) {
 	})
 	r.replica = r.stack.Signet(0)
 	r.Active, r.Inactive = map[string]string{}, map[string]string{}
+	r.BeforeEnd = map[string]redisKey{}
 
+	r.revokeKey(t)
+	r.logOutAll(t)
 	r.changeKeys(t)
 	r.revoke(t)
+	r.federate(t)
 	r.refreshSession(t)
 
 	dir := recordingDir(t, "deployments")
@@ -55,8 +75,10 @@ func TestRecordDeployment(t *testing.T) {
 type recorder struct {
 	deployment
 
-	stack   *harness.Stack
-	replica *harness.Signet
+	stack       *harness.Stack
+	replica     *harness.Signet
+	portal      harness.Client
+	providerKey *ecdsa.PrivateKey
 }
 
 // run runs a command. Its record has the flags, so they must not have an absolute path.
@@ -91,19 +113,46 @@ func (r *recorder) logIn(t *testing.T, client harness.Client, subject string) (a
 
 func (r *recorder) refresh(t *testing.T, token string) (access, successor string) {
 	t.Helper()
-	resp := r.replica.Refresh(t, r.stack.Demo, token).Want(t, http.StatusOK)
-	return r.note(t, resp.String(t, "access_token")), resp.String(t, "refresh_token")
+	return r.tokens(t, r.replica.Refresh(t, r.stack.Demo, token))
 }
 
-// changeKeys leaves esRing with a revoked, a signing and a published version, and hsRing with a
-// deactivated and a signing one.
+// tokens notes a response's access token, and returns it with any refresh token.
+func (r *recorder) tokens(t *testing.T, resp harness.Response) (access, refresh string) {
+	t.Helper()
+	refresh, _ = resp.Want(t, http.StatusOK).JSON["refresh_token"].(string)
+	return r.note(t, resp.String(t, "access_token")), refresh
+}
+
+// willEnd notes a session that is about to be ended.
+func (r *recorder) willEnd(t *testing.T, how string, client harness.Client, access, refresh string) {
+	t.Helper()
+	r.Inactive["session ended by "+how] = access
+	r.Ended = append(r.Ended, endedSession{How: how, Client: client.ID, Token: refresh})
+	maps.Copy(r.BeforeEnd, r.readRedis(t, fmt.Sprint("signet:s:", harness.Claims(t, access)["sid"])))
+}
+
+// revokeKey revokes the first version of esRing.
+func (r *recorder) revokeKey(t *testing.T) {
+	r.Inactive["revoked key"] = r.issue(t, r.stack.Demo, "user:alice", esRing)
+	r.run(t, "keys", "revoke", "--kid", harness.KID(t, r.Inactive["revoked key"]), "--yes")
+}
+
+// logOutAll logs out all users, and waits until that covers no new token or session.
+func (r *recorder) logOutAll(t *testing.T) {
+	r.Inactive["no session, logout of all users"] = r.issue(t, r.stack.Demo, "user:alice", esRing)
+	r.run(t, "sessions", "revoke-all", "--yes")
+	covered := time.Now().Add(keyTimes.ClockSkew)
+	harness.Eventually(t, maxWait, "users can log in again", func() bool {
+		return time.Now().Unix() > covered.Unix() && r.replica.Metric(t, "signet_mackey_version", "") == 2
+	})
+}
+
+// changeKeys leaves esRing with a signing and a published version, and hsRing with a deactivated
+// and a signing one.
 func (r *recorder) changeKeys(t *testing.T) {
 	demo, vault := r.stack.Demo, r.stack.Vault
-	revoked := r.issue(t, demo, "user:alice", esRing)
-	r.Inactive["revoked key"] = revoked
 	r.Active["deactivated HS256 version"] = r.issue(t, demo, "user:alice", hsRing)
 
-	r.run(t, "keys", "revoke", "--kid", harness.KID(t, revoked), "--yes")
 	r.run(t, "keys", "rotate", "--ring", esRing, "--yes")
 	// Vault computes no HMAC with a deactivated version, so only Redis has what its kid comes from.
 	harness.Eventually(t, maxWait, "the HS256 kid is in Redis", func() bool {
@@ -123,23 +172,18 @@ func (r *recorder) changeKeys(t *testing.T) {
 // revoke revokes tokens and sessions in each way that leaves another key in Redis.
 func (r *recorder) revoke(t *testing.T) {
 	demo, other := r.stack.Demo, r.stack.Other
-	ended := func(how string, client harness.Client, access, refresh string) {
-		r.Inactive["session ended by "+how] = access
-		r.Ended = append(r.Ended, endedSession{How: how, Client: client.ID, Token: refresh})
-	}
-
 	r.Inactive["revoked token"] = r.issue(t, demo, "user:bob", esRing)
 	r.replica.Post(t, "/oauth2/revoke", demo, url.Values{"token": {r.Inactive["revoked token"]}}).Want(t, http.StatusOK)
 
 	access, refresh := r.logIn(t, demo, "user:bob")
+	r.willEnd(t, "revocation", demo, access, refresh)
 	r.replica.Post(t, "/oauth2/revoke", demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
-	ended("revocation", demo, access, refresh)
 
 	_, first := r.logIn(t, demo, "user:bob")
 	_, refresh = r.refresh(t, first)
 	access, refresh = r.refresh(t, refresh)
+	r.willEnd(t, "reuse", demo, access, refresh)
 	r.replica.Refresh(t, demo, first).WantError(t, http.StatusBadRequest, "invalid_grant")
-	ended("reuse", demo, access, refresh)
 
 	for _, logout := range []struct {
 		client         harness.Client
@@ -151,14 +195,42 @@ func (r *recorder) revoke(t *testing.T) {
 	} {
 		access, refresh := r.logIn(t, logout.client, logout.subject)
 		r.Inactive["no session, "+logout.query] = r.issue(t, logout.client, logout.subject, esRing)
+		r.willEnd(t, logout.query, logout.client, access, refresh)
 		r.replica.Request(t, http.MethodDelete, "/v1/sessions?"+logout.query, demo).Want(t, http.StatusOK)
-		ended(logout.query, logout.client, access, refresh)
 	}
 }
 
-// refreshSession refreshes a session twice, and retries each refresh.
+// federate logs in two users of the identity provider, which then logs out the first.
+func (r *recorder) federate(t *testing.T) {
+	sign := func(user string, claims map[string]any) string {
+		now := time.Now().Unix()
+		maps.Copy(claims, map[string]any{"iss": providerURL, "aud": "portal", "sub": user, "iat": now, "exp": now + 600, "jti": rand.Text()})
+		return harness.SignJWT(t, r.providerKey, claims)
+	}
+	exchange := func(user, tokenType string) (access, refresh string) {
+		return r.tokens(t, r.replica.Post(t, "/oauth2/token", r.portal, url.Values{
+			"grant_type":           {"urn:ietf:params:oauth:grant-type:token-exchange"},
+			"subject_token":        {sign(user, map[string]any{"groups": []string{"staff"}, "act": map[string]string{"sub": "support"}})},
+			"subject_token_type":   {"urn:ietf:params:oauth:token-type:id_token"},
+			"requested_token_type": {"urn:ietf:params:oauth:token-type:" + tokenType},
+		}))
+	}
+	events := map[string]any{"http://schemas.openid.net/event/backchannel-logout": struct{}{}}
+
+	r.Inactive["no session, provider's logout"], _ = exchange("frank", "access_token")
+	access, refresh := exchange("frank", "refresh_token")
+	r.willEnd(t, "provider's logout", r.portal, access, refresh)
+	r.replica.Post(t, "/oauth2/logout", r.portal, url.Values{"logout_token": {sign("frank", map[string]any{"events": events})}}).Want(t, http.StatusOK)
+
+	r.Active["federated session"], r.Federated.Token = exchange("grace", "refresh_token")
+	r.Federated.Logout = sign("grace", map[string]any{"events": events})
+}
+
+// refreshSession refreshes a session twice, and retries each refresh. The session keeps the ring and
+// the lifetime that its login asks for.
 func (r *recorder) refreshSession(t *testing.T) {
-	_, token := r.logIn(t, r.stack.Demo, "user:alice")
+	login := map[string]any{"subject": "user:alice", "refresh": true, "ring": hsRing, "ttl": "3m"}
+	_, token := r.tokens(t, r.replica.PostJSON(t, "/v1/tokens", r.stack.Demo, login))
 	r.Session = []string{token}
 	for range 2 {
 		r.refresh(t, token)
@@ -189,7 +261,7 @@ func (r *recorder) save(t *testing.T, dir string) {
 	// Copy the log first, because reading the secrets below is misuse.
 	testutil.WriteIn(t, dir, vaultLogFile, compress(t, testutil.ReadFile(t, r.stack.Vault.AuditLog(t))))
 	r.readVault(t)
-	r.readRedis(t)
+	r.Redis = r.readRedis(t, "*")
 
 	text, err := json.MarshalIndent(r.deployment, "", "\t")
 	if err != nil {
@@ -209,11 +281,17 @@ func compress(t *testing.T, data []byte) []byte {
 	return b.Bytes()
 }
 
-// readVault reads the audit device's salt and a backup of each key.
+// readVault reads the audit device's salt, the revocation log and a backup of each key.
 func (r *recorder) readVault(t *testing.T) {
 	vault := r.stack.Vault
 	devices, _ := vault.Must(t, "LIST", "sys/raw/audit", nil)["keys"].([]any)
 	r.AuditSalt = fmt.Sprint(vault.Must(t, http.MethodGet, fmt.Sprint("sys/raw/audit/", devices[0], "salt"), nil)["value"])
+
+	r.Log = logSecrets{}
+	names, _ := vault.Must(t, "LIST", logMount+"/metadata/log", nil)["keys"].([]any)
+	for _, name := range names {
+		r.Log[fmt.Sprint(name)] = vault.Must(t, http.MethodGet, fmt.Sprint(logMount, "/data/log/", name), nil)["data"]
+	}
 
 	r.VaultKeys = map[string]json.RawMessage{}
 	for _, key := range []string{esRing, hsRing, macKey} {
@@ -227,10 +305,16 @@ func (r *recorder) readVault(t *testing.T) {
 	}
 }
 
-func (r *recorder) readRedis(t *testing.T) {
+func (r *recorder) readRedis(t *testing.T, pattern string) map[string]redisKey {
+	t.Helper()
 	ctx, client := t.Context(), r.stack.Redis.Client
-	r.Redis = map[string]redisKey{}
-	for _, name := range client.Keys(ctx, "*").Val() {
+	names, err := client.Keys(ctx, pattern).Result()
+	if len(names) == 0 {
+		t.Fatalf("no key matches %s: %v", pattern, err)
+	}
+
+	keys := map[string]redisKey{}
+	for _, name := range names {
 		var key redisKey
 		switch kind := client.Type(ctx, name).Val(); kind {
 		case "string":
@@ -247,6 +331,7 @@ func (r *recorder) readRedis(t *testing.T) {
 		if ttl := client.PTTL(ctx, name).Val(); ttl > 0 {
 			key.Expires = time.Now().Add(ttl).UTC()
 		}
-		r.Redis[name] = key
+		keys[name] = key
 	}
+	return keys
 }

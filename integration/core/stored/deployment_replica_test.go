@@ -13,7 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"signet/audit"
 	"signet/clients"
+	"signet/clients/assertion"
 	"signet/config"
 	"signet/integration/harness"
 	"signet/issuer"
@@ -25,6 +27,7 @@ import (
 	"signet/vaultkeys"
 	"signet/vaultkeys/keycache"
 	"signet/vaultkeys/mackeys"
+	"signet/vaultkeys/revocationlog"
 	"signet/vaultkeys/signqueue"
 	"signet/vaultkeys/vaultapi"
 )
@@ -38,6 +41,7 @@ type replica struct {
 
 	rings   *vaultkeys.Rings
 	clients *clients.Registry
+	state   *redisstate.State
 }
 
 // undatedVault omits Vault's time from responses, because it would reveal a clock skew.
@@ -49,15 +53,14 @@ func (v undatedVault) Read(ctx context.Context, path string, out any) (vaultapi.
 	return meta, err
 }
 
-func (s *site) state() *redisstate.State { return connect.SharedState(s.cfg, s.client, discard) }
-
 func (s *site) startReplica(t *testing.T) *replica {
 	t.Helper()
-	cfg, state := s.cfg, s.state()
+	cfg, client := s.cfg, s.connectRedis(t)
+	state := connect.SharedState(cfg, client, discard)
 	now := func() time.Time { return s.Time }
 
 	conn, err := connect.Vault(cfg.Vault, "test", vaultapi.Config{
-		Credentials: vaultapi.Token(func() (string, error) { return s.rootToken, nil }),
+		Credentials: vaultapi.Token(func() (string, error) { return s.vault.RootToken, nil }),
 		Logger:      discard,
 	})
 	must(t, err)
@@ -68,6 +71,8 @@ func (s *site) startReplica(t *testing.T) *replica {
 	}()
 	t.Cleanup(func() { <-stopped })
 	vault := undatedVault{conn}
+	log := revocationlog.New(revocationlog.Config{Vault: vault, Path: cfg.Vault.RevocationLog, WriteInterval: time.Nanosecond, Now: now, Logger: discard})
+	guard := state.Guard(redisstate.GuardConfig{Log: log, ClockSkew: cfg.Keys.ClockSkew, Logger: discard})
 
 	rings := vaultkeys.NewRings(vaultkeys.RingsConfig{
 		Vault:           vault,
@@ -75,6 +80,7 @@ func (s *site) startReplica(t *testing.T) *replica {
 		RefreshInterval: cfg.Keys.RefreshInterval,
 		JWKSMaxAge:      cfg.Keys.JWKSMaxAge,
 		Revoked:         state.Revoked,
+		Log:             log,
 		KIDs:            state.KIDs,
 		Now:             now,
 		Logger:          discard,
@@ -88,13 +94,15 @@ func (s *site) startReplica(t *testing.T) *replica {
 
 	registry, err := clients.Open(connect.ClientsConfig(cfg))
 	must(t, err)
-	sessions := connect.SessionsConfig(cfg, s.client, discard)
-	sessions.Keys, sessions.Timeout = macKeys, maxWait
+	sessions := connect.SessionsConfig(cfg, client, discard)
+	sessions.Keys, sessions.Guard, sessions.Timeout = macKeys, guard, maxWait
 	sessions.PolicyFor = issuer.SessionPolicies(cfg.ClientDefaults(), registry)
+	store := refresh.New(sessions) // registers its kinds of revocation with the guard
+	must(t, guard.Sync(t.Context()))
 
-	return &replica{rings: rings, clients: registry, Issuer: issuer.New(issuer.Config{
+	return &replica{rings: rings, clients: registry, state: state, Issuer: issuer.New(issuer.Config{
 		Signer:    signer.New(signer.Config{Keys: rings, Backend: queue, Issuer: cfg.Issuer, MaxTTL: config.MaxTTLCap, ClockSkew: cfg.Keys.ClockSkew, Now: now}),
-		Sessions:  refresh.New(sessions),
+		Sessions:  store,
 		Denylist:  state.Denied,
 		Clients:   registry,
 		Defaults:  cfg.ClientDefaults(),
@@ -121,9 +129,9 @@ func (r *replica) active(t *testing.T, token string) bool {
 	return err == nil
 }
 
-func (r *replica) refresh(t *testing.T, token string) *issuer.Response {
+func (r *replica) refresh(t *testing.T, client, token string) *issuer.Response {
 	t.Helper()
-	resp, err := r.Token(t.Context(), r.caller(t, "demo"), clients.GrantRefreshToken, issuer.TokenRequest{Token: token})
+	resp, err := r.Token(t.Context(), r.caller(t, client), clients.GrantRefreshToken, issuer.TokenRequest{Token: token})
 	must(t, err)
 	return resp
 }
@@ -173,7 +181,7 @@ func (s *site) checkKeyCache(t *testing.T) {
 
 // checkSharedState reads the keys that no response depends on. Early releases lack some of them.
 func (s *site) checkSharedState(t *testing.T) {
-	ctx, state := t.Context(), s.state()
+	ctx, state := t.Context(), connect.SharedState(s.cfg, s.connectRedis(t), discard)
 	for _, name := range slices.Sorted(maps.Keys(s.Redis)) {
 		var found bool
 		var err error
@@ -190,6 +198,10 @@ func (s *site) checkSharedState(t *testing.T) {
 			found = uses[rest] != redisstate.KIDUse{}
 		case "signet:seen:client:":
 			client, credential, _ := strings.Cut(rest, " ")
+			if credential == "" {
+				found, err = state.ClientUses.Remembers(ctx, client)
+				break
+			}
 			var uses map[redisstate.ClientCredential]redisstate.ClientUse
 			uses, _, err = state.ClientUses.Read(ctx, []redisstate.ClientCredential{{Client: client, Credential: credential}})
 			found = len(uses) == 1
@@ -240,6 +252,33 @@ func (s *site) checkEndedSessions(t *testing.T) {
 	}
 }
 
+// checkEitherStore checks that the revocations hold if Redis or Vault has lost them.
+func (s *site) checkEitherStore(t *testing.T) {
+	for name, c := range map[string]struct {
+		keys map[string]redisKey
+		log  logSecrets
+	}{
+		"empty Redis":    {log: s.Log},
+		"outdated Redis": {keys: s.BeforeEnd, log: s.Log},
+		"empty log":      {keys: s.Redis},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s.reset(t, c.keys, c.log)
+			r := s.startReplica(t)
+
+			kids, err := r.state.Revoked.RevokedKIDs(t.Context())
+			must(t, err)
+			expect.Equal(t, "revoked kids in Redis", kids, []string{harness.KID(t, s.Inactive["revoked key"])})
+
+			expect.Equal(t, "a token that was not revoked: active", r.active(t, s.Active["ES256"]), true)
+			for what, token := range s.Inactive {
+				expect.Equal(t, what+": active", r.active(t, token), false)
+			}
+			s.checkEndedSessions(t)
+		})
+	}
+}
+
 // checkSessionList finds the live session through both indexes.
 func (s *site) checkSessionList(t *testing.T) {
 	r := s.startReplica(t)
@@ -253,23 +292,33 @@ func (s *site) checkSessionList(t *testing.T) {
 	}
 }
 
+// fromSession returns what an access token has from its session.
+func fromSession(t *testing.T, token string) map[string]any {
+	t.Helper()
+	claims := harness.Claims(t, token)
+	issuedAt, _ := claims["iat"].(float64)
+	expiry, _ := claims["exp"].(float64)
+	values := map[string]any{"kid": harness.KID(t, token), "lifetime": expiry - issuedAt}
+	for _, name := range []string{"sub", "sid", "client_id", "aud", "scope", "auth_time", "act", "signet_login"} {
+		values[name] = claims[name]
+	}
+	return values
+}
+
 func (s *site) checkRefresh(t *testing.T) {
 	r := s.startReplica(t)
-	resp := r.refresh(t, s.Session[2])
-	got, want := harness.Claims(t, resp.AccessToken), harness.Claims(t, s.Active["session"])
-	for _, claim := range []string{"sub", "sid", "client_id", "aud", "scope", "auth_time"} {
-		expect.Equal(t, claim, got[claim], want[claim])
-	}
+	resp := r.refresh(t, "demo", s.Session[2])
+	expect.Equal(t, "token", fromSession(t, resp.AccessToken), fromSession(t, s.Active["session"]))
 
 	// Release 0.1.0 would have ended the session at this retry, which is the third in a row.
-	expect.Equal(t, "successor after a retry", r.refresh(t, s.Session[2]).RefreshToken, resp.RefreshToken)
-	r.refresh(t, resp.RefreshToken)
+	expect.Equal(t, "successor after a retry", r.refresh(t, "demo", s.Session[2]).RefreshToken, resp.RefreshToken)
+	r.refresh(t, "demo", resp.RefreshToken)
 }
 
 func (s *site) checkRetry(t *testing.T) {
 	r := s.startReplica(t)
-	expect.Equal(t, "successor", r.refresh(t, s.Session[1]).RefreshToken, s.Session[2])
-	r.refresh(t, s.Session[2])
+	expect.Equal(t, "successor", r.refresh(t, "demo", s.Session[1]).RefreshToken, s.Session[2])
+	r.refresh(t, "demo", s.Session[2])
 }
 
 func (s *site) checkReuse(t *testing.T) {
@@ -277,4 +326,17 @@ func (s *site) checkReuse(t *testing.T) {
 	r.wantInvalidGrant(t, "the first token", "demo", s.Session[0])
 	r.wantInvalidGrant(t, "the newest token, after reuse", "demo", s.Session[2])
 	expect.Equal(t, "access token active after reuse", r.active(t, s.Active["session"]), false)
+}
+
+// checkFederatedSession refreshes the session, and then ends it as its identity provider would.
+func (s *site) checkFederatedSession(t *testing.T) {
+	r := s.startReplica(t)
+	resp := r.refresh(t, "portal", s.Federated.Token)
+	expect.Equal(t, "token", fromSession(t, resp.AccessToken), fromSession(t, s.Active["federated session"]))
+
+	verifier := assertion.New(assertion.Config{Clients: r.clients, Now: func() time.Time { return s.Time }, Logger: discard})
+	logout, err := verifier.VerifyLogout(t.Context(), s.Federated.Logout)
+	must(t, err)
+	must(t, r.Logout(t.Context(), logout, audit.Record{}))
+	r.wantInvalidGrant(t, "after the logout", "portal", resp.RefreshToken)
 }

@@ -27,6 +27,8 @@ const (
 	esRing = "signet-es256"
 	hsRing = "signet-hs256"
 	macKey = "signet-refresh"
+
+	logMount = "signet-revocations"
 )
 
 // The files of a recorded deployment.
@@ -54,6 +56,20 @@ type deployment struct {
 	Redis     map[string]redisKey        `json:"redis"`
 	VaultKeys map[string]json.RawMessage `json:"vault_keys"` // as transit/backup returns them, but decoded
 	AuditSalt string                     `json:"audit_salt"`
+
+	// Recordings before 0.22.0 lack the remaining members.
+	Log       logSecrets          `json:"revocation_log"`
+	BeforeEnd map[string]redisKey `json:"before_end"` // the record of each session in Ended, while it was live
+	Federated federatedSession    `json:"federated"`
+}
+
+// logSecrets holds the data of the revocation log's secrets, by name.
+type logSecrets map[string]any
+
+// A federatedSession is a live session that an identity provider's token started.
+type federatedSession struct {
+	Token  string `json:"token"`  // the refresh token
+	Logout string `json:"logout"` // the provider's logout token, which has not been sent
 }
 
 type endedSession struct {
@@ -95,10 +111,11 @@ func TestDeployments(t *testing.T) {
 
 func checkDeployment(t *testing.T, dir string) {
 	s := restore(t, dir)
-	for _, c := range []struct {
-		name  string
-		check func(*testing.T)
-	}{
+	type check struct {
+		name string
+		run  func(*testing.T)
+	}
+	checks := []check{
 		{"keys", s.checkKeys},
 		{"key list", s.checkKeyList},
 		{"key cache", s.checkKeyCache},
@@ -115,9 +132,18 @@ func checkDeployment(t *testing.T, dir string) {
 		{"token list", s.checkTokenList},
 		{"report", s.checkReport},
 		{"fingerprint", s.checkFingerprint},
-	} {
-		s.resetRedis(t)
-		t.Run(c.name, c.check)
+	}
+	if s.Log != nil {
+		checks = append(checks,
+			check{"either store alone", s.checkEitherStore},
+			check{"federated session", s.checkFederatedSession},
+			check{"trace", s.checkTrace},
+		)
+	}
+
+	for _, c := range checks {
+		s.reset(t, s.Redis, s.Log)
+		t.Run(c.name, c.run)
 	}
 }
 
@@ -126,11 +152,10 @@ func checkDeployment(t *testing.T, dir string) {
 type site struct {
 	deployment
 
-	dir       string // a copy of the recording, with a signet.yaml
-	cfg       *config.Config
-	rootToken string
-	server    *miniredis.Miniredis
-	client    *redis.Client
+	dir    string // a copy of the recording, with a signet.yaml
+	cfg    *config.Config
+	vault  *harness.Vault
+	server *miniredis.Miniredis
 }
 
 func restore(t *testing.T, dir string) *site {
@@ -138,17 +163,19 @@ func restore(t *testing.T, dir string) *site {
 	s := &site{dir: copyDir(t, dir), server: miniredis.RunT(t)}
 	decode(t, s.read(t, stateFile), &s.deployment)
 	slices.Sort(s.KIDs) // their order in the JWKS has changed
-	// refresh.Config requires a client that honors context deadlines and does not retry.
-	s.client = redis.NewClient(&redis.Options{Addr: s.server.Addr(), MaxRetries: -1, ContextTimeoutEnabled: true})
-	t.Cleanup(func() { _ = s.client.Close() })
 
 	vault := harness.NewVault(t)
-	s.rootToken = vault.RootToken
+	s.vault = vault
 	vault.EnableAudit(t)
 	vault.Must(t, http.MethodPost, "sys/mounts/transit", map[string]string{"type": "transit"})
 	for name, backup := range s.VaultKeys {
 		vault.Must(t, http.MethodPost, "transit/restore/"+name, map[string][]byte{"backup": backup})
 	}
+	vault.Must(t, http.MethodPost, "sys/mounts/"+logMount, map[string]string{"type": "kv-v2"})
+	harness.Eventually(t, maxWait, "the new engine accepts requests", func() bool {
+		status, _ := vault.Do(t, vault.RootToken, http.MethodGet, logMount+"/config", nil)
+		return status == http.StatusOK
+	})
 
 	testutil.WriteIn(t, s.dir, "secret", "unused") // commands use the root token
 	path := testutil.WriteIn(t, s.dir, "signet.yaml", `issuer: `+issuerURL+`
@@ -182,14 +209,25 @@ func (s *site) hashWithRecordedSalt(w http.ResponseWriter, r *http.Request, forw
 	_, _ = fmt.Fprintf(w, `{"data": {"hash": "hmac-sha256:%x"}}`, mac.Sum(nil))
 }
 
-// resetRedis gives Redis the recorded keys and time.
-func (s *site) resetRedis(t *testing.T) {
+func (s *site) connectRedis(t *testing.T) *redis.Client {
+	// refresh.Config requires a client that honors context deadlines and does not retry.
+	client := redis.NewClient(&redis.Options{Addr: s.server.Addr(), MaxRetries: -1, ContextTimeoutEnabled: true})
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+// reset replaces the contents of Redis and the revocation log, and gives Redis the recorded time.
+func (s *site) reset(t *testing.T, keys map[string]redisKey, log logSecrets) {
 	t.Helper()
+	s.vault.Must(t, http.MethodDelete, logMount+"/metadata/log/head", nil)
+	for name, data := range log {
+		s.vault.Must(t, http.MethodPost, logMount+"/data/log/"+name, map[string]any{"data": data})
+	}
+
 	s.server.FlushAll()
 	s.server.SetTime(s.Time)
-
-	ctx, pipeline := t.Context(), s.client.Pipeline()
-	for name, key := range s.Redis {
+	ctx, pipeline := t.Context(), s.connectRedis(t).Pipeline()
+	for name, key := range keys {
 		switch {
 		case key.Hash != nil:
 			pipeline.HSet(ctx, name, key.Hash)
@@ -221,6 +259,6 @@ func (s *site) read(t *testing.T, name string) []byte {
 // run runs a command of the current binary, which must exit with the given code.
 func (s *site) run(t *testing.T, code int, args ...string) (stdout string) {
 	t.Helper()
-	command := harness.Command{Program: harness.SignetForCommands(t), VaultToken: s.rootToken, Dir: s.dir}
+	command := harness.Command{Program: harness.SignetForCommands(t), VaultToken: s.vault.RootToken, Dir: s.dir}
 	return command.Run(t, args...).Want(t, code).Stdout
 }
