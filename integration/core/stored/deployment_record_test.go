@@ -285,7 +285,9 @@ func compress(t *testing.T, data []byte) []byte {
 func (r *recorder) readVault(t *testing.T) {
 	vault := r.stack.Vault
 	devices, _ := vault.Must(t, "LIST", "sys/raw/audit", nil)["keys"].([]any)
-	r.AuditSalt = fmt.Sprint(vault.Must(t, http.MethodGet, fmt.Sprint("sys/raw/audit/", devices[0], "salt"), nil)["value"])
+	// By default, Vault takes a leading "4" for the mark of a compressed value, and drops it.
+	salt := vault.Must(t, http.MethodGet, fmt.Sprint("sys/raw/audit/", devices[0], "salt?compressed=false"), nil)
+	r.AuditSalt = fmt.Sprint(salt["value"])
 
 	r.Log = logSecrets{}
 	names, _ := vault.Must(t, "LIST", logMount+"/metadata/log", nil)["keys"].([]any)
