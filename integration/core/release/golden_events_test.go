@@ -68,12 +68,14 @@ func triggerEvents(t *testing.T, stack *harness.Stack) (refreshedToken string) {
 	// Wait for the canaries to succeed.
 	waitMetric("signet_canaries_total", `result="ok",ring="signet-es256"`, 2)
 
-	// Trigger a failed and a successful reload of the clients file, which edits both clients.
+	// Trigger a failed and a successful reload of the clients file, which edits two clients and
+	// replaces the third.
 	clientsFile := filepath.Join(filepath.Dir(stack.Config(0)), "clients.yaml")
 	validYAML := string(testutil.ReadFile(t, clientsFile))
 	testutil.WriteFile(t, clientsFile, "version: 2\n"+validYAML)
 	waitMetric("signet_clients_reloads_total", `result="error"`, 1)
-	testutil.WriteFile(t, clientsFile, strings.ReplaceAll(validYAML, "    sessions: ", "    ring: signet-es256\n    sessions: "))
+	edits := strings.NewReplacer("    sessions: ", "    ring: signet-es256\n    sessions: ", "{id: reader}", "{id: newcomer}")
+	testutil.WriteFile(t, clientsFile, edits.Replace(validYAML))
 	waitMetric("signet_clients_reloads_total", `result="ok"`, 1)
 
 	harness.Eventually(t, 30*time.Second, "the replica has saved both clients' last use", func() bool {

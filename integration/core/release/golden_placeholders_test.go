@@ -45,7 +45,7 @@ func numberPlaceholder(path string, n float64) string {
 	member := path[strings.LastIndexByte(path, '.')+1:]
 	seconds := time.Duration(n) * time.Second // only meaningful if n is in seconds
 	switch {
-	case strings.HasPrefix(path, "clients_changes."): // a fingerprint can look like a time
+	case strings.HasPrefix(path, "clients_changes.") || member == "fingerprint": // a fingerprint can look like a time
 	case normalized != text: // a time
 		return normalized
 	case strings.HasPrefix(member, "age_"): // depends on how long the test has run

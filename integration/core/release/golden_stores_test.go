@@ -78,7 +78,7 @@ func compareRecords(t *testing.T, path string) {
 }
 
 // transientKey matches the keys that last only seconds, which not every run sees.
-var transientKey = regexp.MustCompile(`:(canary|cursor|successor):`)
+var transientKey = regexp.MustCompile(`:(canary|successor|replicas:clients):`)
 
 // compareRedis compares the type, expiry and value of the Redis keys with the golden file.
 func compareRedis(t *testing.T, client *redis.Client) {
@@ -99,7 +99,7 @@ func compareRedis(t *testing.T, client *redis.Client) {
 func (f facts) addKey(t *testing.T, client *redis.Client, key string) {
 	t.Helper()
 	ctx := t.Context()
-	if strings.HasPrefix(key, "signet:maxttl:") { // replicas keep rewriting these
+	if strings.HasPrefix(key, "signet:maxttl:") || key == "signet:seen:replicas" { // replicas keep rewriting these
 		restore := countFromNow()
 		defer restore()
 	}
@@ -108,7 +108,14 @@ func (f facts) addKey(t *testing.T, client *redis.Client, key string) {
 
 	switch keyType {
 	case "string":
-		f.add(name+" holds", textPlaceholder(summarizeSession(client.Get(ctx, key).Val())))
+		value := client.Get(ctx, key).Val()
+		var members map[string]any
+		if json.Unmarshal([]byte(value), &members) != nil {
+			f.add(name+" holds", textPlaceholder(summarizeSession(value)))
+		}
+		for member := range members { // their values are random, or depend on the server
+			f.add(name+" holds", "member "+member)
+		}
 	case "hash":
 		for field, value := range client.HGetAll(ctx, key).Val() {
 			f.addValue(name+" holds", map[string]any{field: value})
@@ -143,7 +150,7 @@ func summarizeSession(value string) string {
 	return fmt.Sprintf("%s<%d-bytes>%s", value[:2], arrayStart-2, value[arrayStart:])
 }
 
-// compareVault checks the policies, AppRoles and keys created by `signet vault init`
+// compareVault checks the policies, AppRoles, keys and KV engine created by `signet vault init`
 // against the golden file. The rule for each path must match exactly, because even an
 // addition, such as a required parameter, can deny requests that used to be allowed. The
 // policies in deploy/vault cannot serve as golden files because they change with the code.
@@ -161,7 +168,7 @@ func (s *shell) compareVault(t *testing.T) {
 		f.add(name, string(text))
 	}
 
-	for _, policy := range []string{"signet-issuer", "signet-keeper", "signet-auditor"} {
+	for _, policy := range []string{"signet-issuer", "signet-keeper", "signet-auditor", "signet-key-operator"} {
 		var rules struct {
 			Path map[string]map[string]any `hcl:"path"`
 		}
@@ -180,6 +187,9 @@ func (s *shell) compareVault(t *testing.T) {
 	}
 	for _, algorithm := range algorithms {
 		addExact("type of the key of "+algorithm, read("transit/keys/signet-" + strings.ToLower(algorithm))["type"])
+	}
+	for _, setting := range []string{"max_versions", "delete_version_after"} {
+		addExact("KV engine "+setting, read("signet-revocations/config")[setting])
 	}
 	f.compare(t, "vault.txt")
 }
