@@ -63,6 +63,8 @@ func TestMistypedScopeAcceptsNothing(t *testing.T) {
 		"a, x, root@10.0.0.1":                        false,
 		"a, deployed @ 2026-01-05":                   false,
 		"a, like restore@noon, restore@2026-01-05":   false,
+		"a, restore@2026-1-5, restore@2026-01-05":    false,
+		"backup:es, restore@2026-1-05":               false,
 		"day:2026-01-05:ABCDEFGH, restore@2026-1-05": false,
 		"# ID, REASON, KIND@DATE":                    false,
 	} {

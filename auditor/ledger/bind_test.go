@@ -42,6 +42,19 @@ func TestIDAloneAcceptsOnlyWhatWasShown(t *testing.T) {
 		}},
 		"closed by 0.21.0":  {"accepted clean", func(s *site) { s.accept("a"); s.run(a); downgrade(s); s.night(a) }},
 		"open under 0.21.0": {"misuse", func(s *site) { s.accept("a"); s.run(a, noon); downgrade(s); s.run(a, noon); twice(s, a, other) }},
+		"another day after 0.21.0": {"accepted misuse", func(s *site) {
+			s.accept("a")
+			s.run(a)
+			downgrade(s)
+			s.night(a, forged(1, "a"))
+		}},
+		"the line was removed": {"misuse", func(s *site) {
+			s.accept("a")
+			twice(s, a, noon)
+			clear(s.accepted)
+			s.accept("b")
+			s.run(a, noon)
+		}},
 		"a doubt under 0.21.0": {"misuse", func(s *site) {
 			s.run(doubt, noon)
 			s.accept("a")

@@ -19,7 +19,11 @@ import (
 
 func TestChangingSinceDropsNothing(t *testing.T) {
 	t.Parallel()
+	early := gap(0, "the logs begin late")
+	early.LogStart = day(0).Add(time.Hour)
 	stories{
+		"past the installation":    {"clean", func(s *site) { s.run(early); s.since = day(1); s.night() }},
+		"past another gap too":     {"open clean", func(s *site) { s.run(early, gap(0, "noon")); s.since = day(1); s.night(gap(0, "noon")) }},
 		"forward":                  {"misuse clean", func(s *site) { s.run(forged(0, "a")); s.since = day(1); s.night() }},
 		"forward while days wait":  {"open open clean", func(s *site) { s.ended, s.maxDays = 3, 1; s.run(); s.since = day(2) }},
 		"back within the same day": {"open", func(s *site) { s.since = day(0).Add(time.Hour); s.run(); s.since = day(0) }},
