@@ -72,6 +72,7 @@ func TestEmptyOrSecondValueIsUsageError(t *testing.T) {
 		"revoke --kid a --kid b,c":   "",
 		"revoke --log a,,b --log c":  "", // a file name, not a list
 		"revoke --limit 0":           "",
+		"revoke --reason=":           "", // selects nothing, so it must not stop a revocation
 		"revoke --ring a -- --ring=": "",
 		"__complete revoke --ring=":  "",
 	} {
@@ -85,6 +86,7 @@ func TestEmptyOrSecondValueIsUsageError(t *testing.T) {
 			flags.StringArray("log", nil, "")
 			flags.Int("version", 0, "")
 			flags.Int("limit", 10, "")
+			flags.String("reason", "", "")
 			if strings.Contains(line, "--file") {
 				flags.String("file", "", "")
 				RequireFlags(cmd, "file")
