@@ -10,7 +10,7 @@ import (
 )
 
 // withoutOperatorLogin lists the commands and groups that never read the Vault CLI's variables.
-var withoutOperatorLogin = []string{"serve", "keeper", "health", "client", "token", "keys publish", "version"}
+var withoutOperatorLogin = []string{"serve", "keeper", "health", "client", "token", "keys publish", "sessions list", "version"}
 
 // checkVariables returns a usage error if the environment leaves it unclear which Vault server
 // or token cmd should use.
