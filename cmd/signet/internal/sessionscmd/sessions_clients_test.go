@@ -8,6 +8,7 @@ import (
 	"signet/cmd/signet/internal/clitest"
 	"signet/config"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 func TestClientsAreLoadedOnlyIfNeeded(t *testing.T) {
@@ -32,5 +33,29 @@ func TestClientsAreLoadedOnlyIfNeeded(t *testing.T) {
 		if extra := allocations(many, command) - allocations(1, command); extra > 25*many {
 			t.Errorf("%s: got %v more allocations with %d clients than with one", command, extra, many)
 		}
+	}
+}
+
+func TestListDoesNotTrustOutdatedClientsFile(t *testing.T) {
+	const disabled = "clients: [{id: login, enabled: false}]"
+
+	for name, c := range map[string]struct{ replicaIsCurrent, wantListed bool }{
+		"the replica has disabled the client too": {replicaIsCurrent: true},
+		"the replica still serves the client":     {wantListed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSessionsFixture(t)
+			_, sid := f.login("user:bob", "login", "")
+			path, atReplica := f.clientsFile()
+			testutil.WriteFile(t, path, disabled)
+			if c.replicaIsCurrent {
+				atReplica = disabled
+			}
+			clitest.NewReplica(t, f.redis, "a")(atReplica)
+
+			stdout, _ := f.sessions(clitest.ExitOK, "list", "--subject", "user:bob", "-o", "json")
+
+			expect.Equal(t, "session is listed", strings.Contains(stdout, sid), c.wantListed)
+		})
 	}
 }
