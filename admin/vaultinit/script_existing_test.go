@@ -313,6 +313,7 @@ func TestLaterTicketExtendsKeyOperatorPolicy(t *testing.T) {
 			expect.Equal(t, "keeps the policy's text", kept, true)
 			expect.Equal(t, "new rules", strings.Count(added, "path "), map[bool]int{true: 4}[c.extended])
 			expect.Equal(t, "names the file to apply", strings.Contains(out, "signet-key-operator.hcl"), !c.extended)
+			expect.Equal(t, "saves the stored policy for Terraform", v.get("signet-key-operator.hcl") == v.get(policy), c.extended)
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 // The awk program reads the stored policy and then the wanted one, and prints the missing rules. It
 // fails if such a rule is for neither a new ring nor the log, or if an unknown rule has a wildcard,
 // which the new rules would override. The body is a subshell, so that no error stops the script.
+// On success, the file holds the stored policy, so that Terraform does not remove the rules it kept.
 const extendsPolicy = `# Creates a policy, or adds new rings to it unless it was edited.
 extends_policy() (
   name=$1 log=$2 new='^$'; shift 2
@@ -31,7 +32,7 @@ extends_policy() (
     { print rule }
     END { for (rule in stored) if (stored[rule] ~ /[*+]/) exit 1 }
   ' - "$name.hcl") || exit 1
-  [ -n "$added" ] || exit 0
+  [ -n "$added" ] || { printf '%s\n' "$out" > "$name.hcl"; exit; }
   expiration=$(get read -field=expiration "sys/policies/acl/$name" \
     2> /dev/null)
   [ -z "$expiration" ] || exit 1
