@@ -48,7 +48,13 @@ version=$("$program" version) || fail "cannot run $program; set SIGNET_OPENBAO_B
 [[ $version == "OpenBao v"* ]] || fail "$program is not OpenBao: its version is \"$version\""
 
 log=bin/openbao.log
-SIGNET_VAULT_BIN=$program SIGNET_VAULT_TEST_LOG=$log integration/tools/vault.sh -run "^($(IFS='|' && echo "${tests[*]}"))\$" "$@"
+pattern="^($(IFS='|' && echo "${tests[*]}"))\$"
+SIGNET_VAULT_BIN=$(realpath "$(type -P "$program")")
+export SIGNET_VAULT_BIN
+SIGNET_VAULT_TEST_LOG=$log integration/tools/vault.sh -run "$pattern" "$@"
+# vault.sh leaves out this package, because its other tests are about Redis.
+$GO test -run "$pattern" -vet=off -count=1 -timeout 45m -v "$@" ./integration/core/failover 2>&1 | tee -a "$log" ||
+	fail "go test failed; see $log"
 
 # `go test` succeeds even if a test was renamed, moved or skipped.
 missing=()
