@@ -7,16 +7,27 @@ configure) finish='dpkg --configure signet' ;;
 *) finish='systemctl try-restart signet signet-keeper' ;;
 esac
 
-# check UNIT COMMAND: exits if UNIT is running, but would not come back from a restart.
-check() {
-	systemctl is-active --quiet "$1" || return 0
-	# Only the service has the variables that {env: NAME} refers to.
-	skip=
-	if grep -qsw env /etc/signet/signet.yaml; then
-		skip=--without-secrets
-	fi
-	problems=$(/usr/bin/signet "$2" --check $skip --config /etc/signet/signet.yaml 2>&1) && return
-	printf '%s\n' "$problems" "signet: $1 keeps running the previous version, but would fail after a restart; fix the configuration, then run \`$finish\`" >&2
+# A check writes to this file, because `systemd-run --pipe` would need D-Bus.
+report=/run/signet-check
+
+# run_as UNIT ARG...: runs systemd-run with the user and the variables of UNIT, including its overrides.
+run_as() {
+	unit=$1
+	shift
+	while IFS= read -r setting; do
+		set -- "--property=$setting" "$@"
+	done <<END
+$(systemctl show --property=User,Group,SupplementaryGroups,Environment,EnvironmentFiles "$unit" |
+		sed '/=$/d; s/^EnvironmentFiles=\(.*\) (ignore_errors=.*/EnvironmentFile=-\1/; s/\\\([$`]\)/\1/g')
+END
+	rm -f $report
+	systemd-run --quiet --collect --property=Type=oneshot --property=StandardOutput=file:$report "$@"
+}
+
+# keep UNIT: shows why UNIT must not restart, and exits.
+keep() {
+	cat $report >&2
+	echo "signet: $1 keeps running the previous version, and may not come back from a restart; fix what failed, then run \`$finish\`" >&2
 	exit 1
 }
 
@@ -28,7 +39,15 @@ systemd-tmpfiles --root="$root/" --create signet.conf
 # no configuration yet.
 if [ -z "$root" ] && [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	check signet.service serve
-	check signet-keeper.service keeper
+	config=--config=/etc/signet/signet.yaml
+
+	if systemctl is-active --quiet signet.service; then
+		run_as signet.service /usr/bin/signet serve --check $config || keep signet.service
+	fi
+	if systemctl is-active --quiet signet-keeper.service; then
+		run_as signet-keeper.service /usr/bin/signet keeper --check $config || keep signet-keeper.service
+	fi
+	rm -f $report
+
 	systemctl try-restart signet.service signet-keeper.service || echo "signet: restart failed; see systemctl status signet" >&2
 fi

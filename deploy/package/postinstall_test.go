@@ -3,7 +3,6 @@ package package_test
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -11,62 +10,83 @@ import (
 	"signet/testutil/expect"
 )
 
-// fakePrograms replaces every program that postinstall.sh runs. $ACTIVE lists the running units, and
-// the check fails if its arguments start with $REJECTED.
+// fakePrograms replaces every program that postinstall.sh runs. $ACTIVE lists the running units. If
+// the arguments of signet start with $COMMAND, it prints $OUTPUT and exits with $CODE. Only a check with
+// the service's settings sees that problem.
 const fakePrograms = `
 sysusers() { :; }
 tmpfiles() { :; }
 signet() {
-	case "$* " in "$REJECTED "*) echo "signet.yaml:3: the problem" >&2; return 3; esac
+	[ "$as_service" ] || return 0
+	case "$* " in "$COMMAND "*) echo "$OUTPUT"; return "$CODE"; esac
+}
+systemdrun() {
+	for want in User=signet 'Environment="PASSWORD=a $b"' EnvironmentFile=-/etc/signet/environment; do
+		printf '%s\n' "$@" | grep -qFx -- "--property=$want" || return 1
+	done
+	while [ "$1" != signet ]; do
+		case $1 in
+		--property=StandardOutput=file:*) file=${1#*:} ;;
+		esac
+		shift
+	done
+	as_service=yes "$@" >"$file"
 }
 systemctl() {
 	case $1 in
+	show) printf '%s\n' User=signet 'Environment="PASSWORD=a \$b"' 'EnvironmentFiles=/etc/signet/environment (ignore_errors=yes)' ;;
 	is-active) case $ACTIVE in *"$3"*) ;; *) return 3; esac ;;
 	try-restart) echo restarted ;;
 	esac
 }
 `
 
-func TestUpgradeRestartsOnlyWithValidConfiguration(t *testing.T) {
+func TestUpgradeRestartsOnlyAfterChecksPass(t *testing.T) {
 	t.Parallel()
 	const (
-		replica, keeper = "signet.service", "signet-keeper.service"
-		dpkg, rpm       = "configure", "2"
-		variable        = "redis: {password: {env: REDIS_PASSWORD}}"
+		replica, keeper       = "signet.service", "signet-keeper.service"
+		dpkg, rpm             = "configure", "2"
+		dpkgAdvice, rpmAdvice = "dpkg --configure signet", "systemctl try-restart"
+	)
+	type result struct{ command, output, code string }
+	var (
+		invalid       = result{"serve", "signet.yaml:3: the problem", "3"}
+		invalidKeeper = result{"keeper", "signet.yaml:3: the problem", "3"}
 	)
 
 	for name, c := range map[string]struct {
-		arg, active, config, rejected string
-		wantAdvice                    string // empty if the services must restart
+		arg, active string
+		result      result
+		wantAdvice  string // empty if the services must restart
 	}{
 		"valid":                  {arg: dpkg, active: replica + keeper},
-		"invalid":                {arg: dpkg, active: replica, rejected: "serve", wantAdvice: "dpkg --configure signet"},
-		"invalid with RPM":       {arg: rpm, active: replica, rejected: "serve", wantAdvice: "systemctl try-restart"},
-		"keeper without clients": {arg: dpkg, active: keeper, rejected: "serve"},
-		"invalid keeper":         {arg: dpkg, active: keeper, rejected: "keeper", wantAdvice: "dpkg --configure signet"},
-		"no keeper":              {arg: dpkg, active: replica, rejected: "keeper"},
-		"invalid secret":         {arg: dpkg, active: replica, rejected: "serve --check --config", wantAdvice: "dpkg --configure signet"},
-		"unset variable":         {arg: dpkg, active: replica, config: variable, rejected: "serve --check --config"},
+		"invalid":                {arg: dpkg, active: replica, result: invalid, wantAdvice: dpkgAdvice},
+		"invalid with RPM":       {arg: rpm, active: replica, result: invalid, wantAdvice: rpmAdvice},
+		"keeper without clients": {arg: dpkg, active: keeper, result: invalid},
+		"invalid keeper":         {arg: dpkg, active: keeper, result: invalidKeeper, wantAdvice: dpkgAdvice},
+		"no keeper":              {arg: dpkg, active: replica, result: invalidKeeper},
+		"stopped replica":        {arg: dpkg, result: invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
-			config := filepath.Join(t.TempDir(), "signet.yaml")
-			testutil.WriteFile(t, config, c.config)
 			script := fakePrograms + strings.NewReplacer(
 				"systemd-sysusers", "sysusers",
 				"systemd-tmpfiles", "tmpfiles",
+				"systemd-run", "systemdrun",
 				"/run/systemd/system", "/",
+				"/run/signet-check", "report",
 				"/usr/bin/signet", "signet",
-				"/etc/signet/signet.yaml", `"$CONFIG"`,
 			).Replace(string(testutil.ReadFile(t, "postinstall.sh")))
 
 			cmd := exec.CommandContext(t.Context(), "sh", "-c", script, "postinstall", c.arg)
-			cmd.Env = append(os.Environ(), "ACTIVE="+c.active, "REJECTED="+c.rejected, "CONFIG="+config)
+			cmd.Dir = t.TempDir()
+			cmd.Env = append(os.Environ(), "ACTIVE="+c.active, "COMMAND="+c.result.command, "OUTPUT="+c.result.output, "CODE="+c.result.code)
 			out, err := cmd.CombinedOutput()
 
 			valid := c.wantAdvice == ""
 			expect.Equal(t, "succeeded", err == nil, valid)
 			expect.Equal(t, "restarted", strings.Contains(string(out), "restarted"), valid)
-			expect.Equal(t, "showed the problem", strings.Contains(string(out), "the problem"), !valid)
+			showed := c.result.output != "" && strings.Contains(string(out), c.result.output)
+			expect.Equal(t, "showed the problem", showed, !valid)
 			if !strings.Contains(string(out), c.wantAdvice) {
 				t.Errorf("got %q, want it to contain %q", out, c.wantAdvice)
 			}
