@@ -176,7 +176,10 @@ func TestAuditScriptSelectsCommand(t *testing.T) {
 
 	for _, c := range []struct{ args, want string }{
 		{"days --all", "^--all 3$"},
-		{"reconcile --since=2d", "^reconcile --since=yesterday --until=today --since=2d 3$"},
+		{"reconcile", "^reconcile --since=yesterday --until=today 3$"},
+		{"reconcile --since=2d", "^reconcile --until=today --since=2d 3$"},
+		{"reconcile --since 15m --until 1m", "^reconcile --since 15m --until 1m 3$"},
+		{"reconcile --month 2026-11", "^reconcile --month 2026-11 3$"},
 		{"check --wait 1m", "^check --wait 1m 3$"},
 		{"accept ID --by alice", "^accept ID --by alice 3$"},
 	} {
