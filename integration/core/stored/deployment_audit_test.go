@@ -89,12 +89,16 @@ func (s *site) reconcile(t *testing.T, code int, records string) (result reconci
 func (s *site) wantClean(t *testing.T, records string) {
 	t.Helper()
 	// The recorder made one request at a time, but a canary may have joined a batch.
-	batches := map[uint64]bool{}
+	batches, rejected := map[uint64]bool{}, 0
 	for _, r := range s.records(t, audit.EventBatch) {
+		if r.Outcome == audit.OutcomeDiscarded { // a canary can meet the deactivation of its version
+			rejected += r.Items
+			continue
+		}
 		batches[r.Batch] = true
 	}
-	signatures := len(s.JTIs) + len(s.records(t, audit.EventCanary))
-	want := summary{Verdict: "clean", Signatures: signatures, Declarations: signatures, Batches: len(batches)}
+	declarations := len(s.JTIs) + len(s.records(t, audit.EventCanary))
+	want := summary{Verdict: "clean", Signatures: declarations - rejected, Declarations: declarations, Batches: len(batches)}
 	expect.Equal(t, "summary", s.reconcile(t, 0, records).Summary, want)
 }
 
