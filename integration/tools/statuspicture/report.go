@@ -27,7 +27,7 @@ func pictureReport(ctx context.Context) error {
 		if err := json.Unmarshal(output, &client); err != nil {
 			return err
 		}
-		if err := awaitRecord(ctx, "added "+id); err != nil {
+		if err := awaitRecord(ctx, `"added_clients":["`+id+`"]`); err != nil {
 			return err
 		}
 		if err := requestTokens(ctx, id, client.Secret, tokens); err != nil {
