@@ -158,6 +158,10 @@ soak: build devstack ## run the property tests and the long tests at full size (
 	SIGNET_SOAK=1 $(STATIC) $(TEST) -count=1 -timeout 60m $(addprefix ./,$(SEQUENTIAL))
 	SIGNET_SOAK=1 $(TEST) $(RACE) -count=1 -timeout 60m $(call packages_except,$(SEQUENTIAL) integration/shipped/manual integration/shipped/packaging)
 	SIGNET_SOAK=1 $(TEST_LONG) $(RACE) -p 1 -count=1 -timeout 60m -v $(addprefix ./,$(LONG_PACKAGES))
+# The race detector shortens these simulations.
+ifneq ($(RACE),)
+	SIGNET_SOAK=1 $(STATIC) $(TEST_LONG) -run '^TestLong(Simulation|RevocationsSurviveRandomFailures)$$' -count=1 -timeout 60m ./vaultkeys/simulation ./refresh
+endif
 	cd integration/interop && SIGNET_SOAK=1 $(TEST_LONG) $(RACE) -p 1 -count=1 -timeout 60m -v ./...
 
 GOVULNCHECK_VERSION := v1.11.0

@@ -232,7 +232,7 @@ func TestLongRevocationsSurviveRandomFailures(t *testing.T) {
 	realtest.Long(t)
 	t.Parallel()
 	last := uint64(12)
-	if realtest.Soak() {
+	if realtest.Soak() && !realtest.Race() { // with the detector, these seeds would take an hour
 		last = 300
 	}
 	simulateSeeds(t, 7, last, 400)
