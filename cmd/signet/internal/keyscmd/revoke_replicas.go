@@ -40,14 +40,14 @@ func (r *revocation) awaitReplicas(ctx context.Context, kids []string) (dropped 
 	return reports.Names(), missedErr
 }
 
-// rehearseReplicas fails a dry run if the replicas have a key that the plan misses.
+// rehearseReplicas fails a dry run if the replicas have a key that the plan misses, or if their
+// reports cannot be read.
 func (r *revocation) rehearseReplicas(ctx context.Context) error {
 	readCtx, cancel := context.WithTimeout(ctx, r.checkTimeout)
 	defer cancel()
 	reports, err := replicas.Compare(readCtx, r.reports(), replicas.Files{})
 	if err != nil {
-		r.warn("cannot check that %s has all of the replicas' keys: %v", r.cfg.Path(), err)
-		return nil
+		return fmt.Errorf("the command would fail, because it cannot confirm the revocation with the replicas: %w; in an incident, run it anyway, because it revokes what it can", err)
 	}
 	return r.checkCoverage(ctx, reports)
 }

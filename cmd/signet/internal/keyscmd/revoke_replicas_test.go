@@ -56,6 +56,18 @@ func TestRevokeFailsIfConfigurationLacksAKey(t *testing.T) {
 	}
 }
 
+// A rehearsal must not pass on a machine where the revocation would fail.
+func TestDryRunOfRevokeFailsWithoutRedis(t *testing.T) {
+	for _, flags := range []string{"--all", "--version 1"} {
+		t.Run(flags, func(t *testing.T) {
+			f := newKeysFixture(t)
+			f.Redis.SetError("ERR unavailable")
+
+			f.runKeys(t, clitest.ExitFailed, strings.Fields("revoke --dry-run "+flags), "cannot confirm the revocation", "ERR unavailable")
+		})
+	}
+}
+
 // After a restore, a new key has taken the lost key's version number and its record in Redis.
 func TestRevokeAllFailsIfReplicasKeepALostKey(t *testing.T) {
 	lost := strings.Repeat("A", 43)
