@@ -7,14 +7,7 @@ import (
 	"signet/internal/humanize"
 )
 
-// A weakPair is a Vault request that matches only a derivation record or an incomplete
-// batch. Anyone with write access to the records could forge such a match for any request.
-// Weak pairs are therefore evaluated at the end of the run, once each replica's addresses
-// and identities are known.
-type weakPair struct {
-	request *signRequest
-	batch   batch
-}
+const differentInput = "the record for this request has a different input"
 
 func (s *signatures) evaluatePair(r *signRequest, b *batch) {
 	s.paired++
@@ -57,7 +50,7 @@ func (s *signatures) evaluatePair(r *signRequest, b *batch) {
 	case r.numSignatures > recorded:
 		s.findings.addSignatures(r, r.numSignatures-recorded, ExtraItem, fmt.Sprintf("Vault signed %s in this request, but the records cover %d", humanize.Plural(r.numSignatures, "input", "inputs"), recorded))
 	case r.numInputs > recorded, r.values().inputs != b.inputs && !r.values().hashed:
-		s.findings.addSignatures(r, r.numSignatures, UndeclaredSignature, "the record for this request has a different input")
+		s.findings.addSignatures(r, r.numSignatures, UndeclaredSignature, differentInput)
 	case r.numSignatures < b.issued && !planned:
 		s.findings.addUnsigned(b, b.issued-r.numSignatures)
 	case r.version > 0 && r.version != b.version:

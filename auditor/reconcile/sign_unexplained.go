@@ -75,9 +75,7 @@ func (s *signatures) evaluateUnpaired(ctx context.Context, log *vaultlog.Stats) 
 	for _, r := range unpaired.oldRequests {
 		s.replicas.detectMissingNewer(r)
 	}
-	for i := range s.weakPairs {
-		s.evaluateWeak(ctx, s.weakPairs[i].request, &s.weakPairs[i].batch)
-	}
+	s.evaluateWeakPairs(ctx)
 
 	// Release each request as it becomes a finding, so that memory never holds all of both.
 	unpaired.requests = logscan.Queue[uint64, *signRequest]{} // a Queue retains deleted values
@@ -101,62 +99,6 @@ func (s *signatures) evaluateUnpaired(ctx context.Context, log *vaultlog.Stats) 
 		})
 	}
 	s.evaluateUnsigned(log)
-}
-
-// evaluateWeak evaluates a [weakPair]. The pair's record explains the request only if the
-// request came from the replica's address and used one of Signet's identities.
-//
-// A derivation may come from any address if the replica's own head covers its record, because
-// behind several proxies each connection can have another address.
-func (s *signatures) evaluateWeak(ctx context.Context, r *signRequest, b *batch) {
-	attested := b.derivation && b.outcome.IsAttested()
-	fromReplica := s.cfg.isOwn(&r.Principal) && (attested || b.replica.isAt(r.RemoteAddress))
-	if b.derivation {
-		s.evaluateDerivation(ctx, r, b, fromReplica)
-		return
-	}
-
-	ownToken := b.replica.tokens[r.Token()]
-	atStart := b.startsInOlderFile && r.Time.Sub(b.replica.begin()) < s.cfg.Margin
-	if !fromReplica || (!ownToken && !atStart) {
-		s.evaluateUnexplained(ctx, r)
-		return
-	}
-
-	s.count(r)
-	if !ownToken { // the replica may have replaced the token right after this request
-		r.reported = true
-		s.findings.aggregateRequest(NotEvaluated, &r.loggedRequest, r.numSignatures, noProvidedRecord+"their batch begins before the records of "+b.replica.name)
-		return
-	}
-
-	undeclared := r.numSignatures - len(b.intents)
-	// Intent records are read after their outcome if the files were concatenated out of order.
-	name := batchName{b.replica, b.firstSeq}
-	readLater := min(max(undeclared, 0), s.unmatched.strays[name])
-	s.unmatched.strays[name] -= readLater
-	undeclared -= readLater
-	if undeclared <= 0 {
-		return
-	}
-
-	if b.isAtStart(r, s.cfg.Margin) {
-		if len(b.intents) == 0 {
-			r.atStart = b.outcome
-		}
-		return
-	}
-
-	r.reported = true
-	if b.startsInOlderFile || s.followsDroppedBatch(r) {
-		s.findings.aggregateRequest(NotEvaluated, &r.loggedRequest, undeclared, noProvidedRecord+"only the outcome of their batch was found in the records of "+b.replica.name)
-		return
-	}
-	if gapDescription := b.replica.gapIn(r.Time, r.Time, s.cfg.Margin); gapDescription != "" {
-		s.findings.aggregateRequest(NotEvaluated, &r.loggedRequest, undeclared, noProvidedRecord+gapDescription)
-		return
-	}
-	s.findings.addSignatures(r, undeclared, UndeclaredSignature, "the intent record for this signature is missing from the replica's hash chain")
 }
 
 const noProvidedRecord = "the provided records do not cover these signatures; "

@@ -24,14 +24,8 @@ type unmatchedEntries struct {
 	dropped     int                          // issued tokens in the batches that were dropped at the same limit
 	lastDropped time.Time                    // time of the last dropped batch
 
-	strays       map[batchName]int      // number of intent records that no outcome record followed
+	strays       []strayIntents
 	lostOverflow map[replicaMinute]bool // when lost batches were dropped at the same limit
-}
-
-// A batchName omits the chain, which is only a guess for records that are out of order.
-type batchName struct {
-	replica  *replica
-	firstSeq uint64
 }
 
 type replicaMinute struct {
@@ -64,7 +58,7 @@ func (u *unmatchedEntries) keepLost(b *batch, inputLines []byte) (kept bool) {
 	if len(u.lost) < u.cfg.MaxUnmatched {
 		u.lost = append(u.lost, newLostBatch(b, inputLines))
 		if b.outcome.IsZero() {
-			u.strays[batchName{b.replica, b.firstSeq}] += len(b.intents)
+			u.strays = append(u.strays, strayIntents{last: b.head.link, firstSeq: b.firstSeq, count: len(b.intents), inputs: b.inputs})
 		}
 		return true
 	}

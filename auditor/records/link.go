@@ -28,6 +28,10 @@ func (l Link) root() *segment {
 	return s
 }
 
+// At returns the place of the record with the given number in the same part of the chain. Once all
+// records have been read, the results for one place are equal.
+func (l Link) At(seq uint64) Link { return Link{l.root(), seq} }
+
 // End returns the time at which the record's part of the chain ends, and whether its last record
 // shows that the process stopped. If not, later records may have been lost.
 func (l Link) End() (at time.Time, stopped bool) {
