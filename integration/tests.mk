@@ -73,8 +73,10 @@ $(TESTING): export SIGNET_DEVSTACK_BIN ?= $(CURDIR)/bin/devstack
 # Tests compare paths, and on macOS the temporary directory is behind a symbolic link.
 $(TESTING): export TMPDIR := $(shell cd "$${TMPDIR:-/tmp}" && pwd -P)
 
-# `make soak` keeps the default of 100 cases for each property.
+# Only `make soak` tries new cases in each run, and keeps the default of 100 for each property.
+# Otherwise a rare case could fail a change that has nothing to do with it.
 test test-containers test-race test-all cover: export RAPID_CHECKS ?= 25
+$(filter-out soak,$(TESTING)): export RAPID_SEED ?= 1
 
 CHECK_REDIS = redis-server --version 2>/dev/null | grep -qv ' v=[0-6]\.' || \
   echo "no redis-server 7.0 or later found: tests that run Redis as a process use miniredis, an imitation, or are skipped"
