@@ -84,3 +84,50 @@ func TestUnknownKIDIsNotVerifiedAfterOutage(t *testing.T) {
 		}
 	})
 }
+
+// Vault cannot derive the kid of a deactivated version again, so a replica that forgot it would
+// report the version as missing until Redis is back.
+func TestDeactivatedKIDSurvivesLoginWithoutRedis(t *testing.T) {
+	t.Parallel()
+	f, store, deactivatedKID := newDeactivatedFixture(t)
+	store.Fail(errRedisDown)
+	f.vault.Login()
+	f.load(t)
+	f.wantVersion1(t, deactivatedKID)
+	if got := f.alarmKinds(); got != "" {
+		t.Errorf("got alarms %q, want none", got)
+	}
+}
+
+// A new login may lead to a Vault in which version 3 has another key. The replica must find its
+// kid without waiting for transit.RecheckInterval, even if the first check fails.
+func TestKIDIsDerivedAgainAfterLogin(t *testing.T) {
+	t.Parallel()
+	f, _, _ := newDeactivatedFixture(t)
+	backup := f.vault.Backup("hs")
+	f.vault.Rotate("hs")
+	f.vault.Deactivate("hs", 3)
+	f.load(t)
+
+	f.vault.Restore("hs", backup)
+	f.vault.Rotate("hs")
+	f.vault.Deactivate("hs", 3)
+	f.vault.Login()
+	f.vault.Fail(func(op, _ string) error {
+		if op == "write" {
+			return vaultapi.ErrUnavailable
+		}
+		return nil
+	})
+	for range 2 { // the second failure uses up the check that the first one calls for
+		_ = f.rings.Load(t.Context())
+	}
+	f.vault.Fail(nil)
+	f.load(t)
+
+	late := newReplica(f.Clock, f.vault, nil, bothRings())
+	late.load(t)
+	if got, want := f.signingKey(t, "hs").KID, late.signingKey(t, "hs").KID; got != want {
+		t.Errorf("got kid %s, but a new replica has %s", got, want)
+	}
+}
