@@ -6,7 +6,8 @@ import (
 )
 
 // maxGenerationBytes limits the total length of the tokens in one generation of a
-// verifiedCache. The parsed claims use about as much memory as the tokens themselves.
+// verifiedCache. The entries use 1.4 times that much memory, and up to about four times
+// with custom claims.
 const maxGenerationBytes = 8 << 20
 
 // verifiedCache caches successful signature verifications. Callers must still check the
