@@ -39,11 +39,19 @@ type batch struct {
 	outcome   records.Link // the record that names the request, or zero
 }
 
-// isAtStart reports whether the replica's records begin inside b, whose request is r. Unless
-// the outcome record is authentic, the request must be as old as the records.
+// isAtStart reports whether the replica's records begin inside b, whose request is r. The
+// request must be as old as the records. If a head covers the outcome record, it may be older, or
+// have waited for Vault, but not for long: a replica that restarts also covers an appended record.
 func (b *batch) isAtStart(r *signRequest, margin time.Duration) bool {
 	oldest := b.replica.clock.vaultTime(b.replica.provided.From) // not always the first to be read
-	return b.startsInOlderFile && (b.outcome.IsVouched() || r.Time.Sub(oldest).Abs() < margin)
+	delay := r.Time.Sub(oldest)
+	return b.startsInOlderFile && (delay.Abs() < margin || (b.outcome.IsVouched() && delay < matchWindow))
+}
+
+// beginsInOlderFile reports whether the batch of r began before the provided records of its chain.
+// No batch has the number 0.
+func (rep *replica) beginsInOlderFile(r *records.Record) bool {
+	return r.Batch < rep.chain(r).seq && r.Batch > 0
 }
 
 type intent struct {
@@ -116,7 +124,7 @@ func (s *signatures) addIntent(rep *replica, r *records.Record, recordedAt time.
 			head:              head{replica: rep, text: s.buffers.get()},
 			inputLines:        s.buffers.get(),
 			incomplete:        r.Seq != r.Batch,
-			startsInOlderFile: r.Batch < rep.chain(r).seq,
+			startsInOlderFile: rep.beginsInOlderFile(r),
 		}
 	}
 
@@ -133,7 +141,7 @@ func (s *signatures) addIntent(rep *replica, r *records.Record, recordedAt time.
 func (s *signatures) settle(rep *replica, r *records.Record, recordedAt time.Time) {
 	b, open := s.open.Settle(r.Chain, r.Batch)
 	if !open {
-		b = batch{replica: rep, firstSeq: r.Batch, recordedAt: recordedAt, at: r.Time, incomplete: true, startsInOlderFile: r.Batch < rep.chain(r).seq}
+		b = batch{replica: rep, firstSeq: r.Batch, recordedAt: recordedAt, at: r.Time, incomplete: true, startsInOlderFile: rep.beginsInOlderFile(r)}
 	}
 
 	counted := s.cfg.countInPeriod(b.at, 1)

@@ -7,8 +7,6 @@ import (
 	"signet/internal/humanize"
 )
 
-const differentInput = "the record for this request has a different input"
-
 func (s *signatures) evaluatePair(r *signRequest, b *batch) {
 	s.paired++
 	s.markRecorded(r)
@@ -17,8 +15,7 @@ func (s *signatures) evaluatePair(r *signRequest, b *batch) {
 
 	// No replica sent a planned signature, so a token whose record names it is forged. The findings
 	// below can be of the accepted kind, unlike one that rests only on a record.
-	planned := !r.likeReplica() && s.cfg.mayAccept(r.ID) && s.cfg.accepts(r.finding(UndeclaredSignature, ""))
-	if planned {
+	if s.isPlanned(r) {
 		s.findings.addUnsigned(b, b.issued)
 	}
 	if b.derivation || b.incomplete {
@@ -30,9 +27,6 @@ func (s *signatures) evaluatePair(r *signRequest, b *batch) {
 	if b.head.matches(r) {
 		b.head.link.Attest()
 	}
-	if !planned {
-		s.heads.require(r)
-	}
 	s.profile.addRecorded(r)
 	s.salts.addMatched(r)
 	s.count(r)
@@ -41,16 +35,32 @@ func (s *signatures) evaluatePair(r *signRequest, b *batch) {
 	// The request succeeded, so the identity has Signet's permissions, regardless of what
 	// its policies are named.
 	s.identities.evaluateHolder(&r.loggedRequest, r.numSignatures, "a non-Signet identity used Signet's key to create a signature that appears in the records of "+b.replica.name+"; unless the identity is yours, those records are forged")
+	if s.compareBatch(r, b, len(b.intents)) {
+		s.anchors.check(r, b)
+	}
+}
+
+// isPlanned reports whether an auditor has accepted r as a signature that no replica requested.
+func (s *signatures) isPlanned(r *signRequest) bool {
+	return !r.likeReplica() && s.cfg.mayAccept(r.ID) && s.cfg.accepts(r.finding(UndeclaredSignature, ""))
+}
+
+// compareBatch reports whether Vault signed what b says, and adds a finding otherwise. recorded is
+// the number of b's intent records.
+func (s *signatures) compareBatch(r *signRequest, b *batch, recorded int) bool {
+	planned := s.isPlanned(r)
+	if !planned {
+		s.heads.require(r)
+	}
 	s.hashed = s.hashed || (r.values().hashed && s.cfg.inPeriod(r.Time))
 
-	recorded := len(b.intents)
 	switch {
 	case r.Key != b.key:
 		s.findings.addSignatures(r, r.numSignatures, UndeclaredSignature, "the record for this request names a different key, "+b.key)
 	case r.numSignatures > recorded:
 		s.findings.addSignatures(r, r.numSignatures-recorded, ExtraItem, fmt.Sprintf("Vault signed %s in this request, but the records cover %d", humanize.Plural(r.numSignatures, "input", "inputs"), recorded))
 	case r.numInputs > recorded, r.values().inputs != b.inputs && !r.values().hashed:
-		s.findings.addSignatures(r, r.numSignatures, UndeclaredSignature, differentInput)
+		s.findings.addSignatures(r, r.numSignatures, UndeclaredSignature, "the record for this request has a different input")
 	case r.numSignatures < b.issued && !planned:
 		s.findings.addUnsigned(b, b.issued-r.numSignatures)
 	case r.version > 0 && r.version != b.version:
@@ -63,8 +73,9 @@ func (s *signatures) evaluatePair(r *signRequest, b *batch) {
 		if r.version == 0 {
 			s.versions.add(r, b.version)
 		}
-		s.anchors.check(r, b)
+		return true
 	}
+	return false
 }
 
 // wasUnrecorded reports whether an auditor accepted r as a signature without a record.

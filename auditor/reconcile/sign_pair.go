@@ -66,6 +66,7 @@ type signRequest struct {
 	fileEnd       time.Time  // see [vaultlog.Entry.FileEnd]
 	head          audit.Hash // see [head]
 	hasReference  bool       // of any item
+	isBatch       bool       // see [vaultlog.Entry.IsBatch]
 	recorded      bool       // see [heads.addRecorded]
 	settled       bool       // head is the hash of a provided record
 	reported      bool       // the request is a finding already, because no record explains it
@@ -195,6 +196,7 @@ func (s *signatures) newRequest(e *vaultlog.Entry, id uint64, values loggedValue
 		logged:        []loggedValues{values},
 		fileEnd:       e.FileEnd,
 		head:          audit.FindHead(e.Headers),
+		isBatch:       e.IsBatch,
 	}
 	for i := range e.Items {
 		r.version = cmp.Or(e.Items[i].KeyVersion, r.version) // zero for a failed item

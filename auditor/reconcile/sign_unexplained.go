@@ -110,11 +110,12 @@ func (s *signatures) evaluateDerivation(ctx context.Context, r *signRequest, b *
 	fixedInput := s.signedFixedInput(ctx, r)
 	neverSigned := s.cfg.isOwn(&r.Principal) && len(b.replica.origins) == 0
 	switch {
-	case fixedInput == no || r.Key != b.key:
+	// No derivation is a batch, whose inputs Vault's policy cannot restrict.
+	case fixedInput == no || r.isBatch || r.Key != b.key:
 		s.count(r)
 		s.findings.addSignatures(r, r.numSignatures, UndeclaredSignature, "the request was recorded as a key derivation, but Vault signed a different input or used a different key")
 	case fromReplica && key.HMAC: // only HMAC keys are used for derivations
-		s.replicas.addToken(b.replica, r.Token()) // a replica derives after each login, perhaps before it signs
+		s.replicas.addToken(b.replica, r.Token()) // after a login, a replica may derive before it signs
 		s.countKnown(r, fixedInput)
 	// The replica never signed a token, perhaps because it was waiting for its key rings,
 	// so its address is unknown.

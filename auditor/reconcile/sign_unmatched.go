@@ -58,7 +58,7 @@ func (u *unmatchedEntries) keepLost(b *batch, inputLines []byte) (kept bool) {
 	if len(u.lost) < u.cfg.MaxUnmatched {
 		u.lost = append(u.lost, newLostBatch(b, inputLines))
 		if b.outcome.IsZero() {
-			u.strays = append(u.strays, strayIntents{last: b.head.link, firstSeq: b.firstSeq, count: len(b.intents), inputs: b.inputs})
+			u.strays = append(u.strays, newStrayIntents(b))
 		}
 		return true
 	}

@@ -22,6 +22,28 @@ type strayIntents struct {
 	firstSeq uint64
 	count    int
 	inputs   uint64 // see batch.inputs
+	key      string
+	version  int
+}
+
+func newStrayIntents(b *batch) strayIntents {
+	return strayIntents{
+		last:     b.head.link,
+		firstSeq: b.firstSeq,
+		count:    len(b.intents),
+		inputs:   b.inputs,
+		key:      b.key,
+		version:  b.version,
+	}
+}
+
+// addTo adds the records' values to b, and returns how many intent records b then has.
+func (stray strayIntents) addTo(b *batch) (recorded int) {
+	if len(b.intents) == 0 {
+		b.key, b.version = stray.key, stray.version
+	}
+	b.inputs += stray.inputs
+	return len(b.intents) + stray.count
 }
 
 // evaluateWeakPairs evaluates every [weakPair]. All records must have been read, because until
@@ -68,18 +90,15 @@ func (s *signatures) evaluateWeak(ctx context.Context, r *signRequest, b *batch,
 	}
 
 	name := b.outcome.At(b.firstSeq)
-	recorded, inputs := len(b.intents)+strays[name].count, b.inputs+strays[name].inputs
+	recorded := strays[name].addTo(b)
 	delete(strays, name)
-	undeclared := r.numSignatures - recorded
-	if undeclared <= 0 { // the batch is whole after all, and must prove as much as any other
-		s.heads.require(r)
-		if values := r.values(); recorded >= r.numInputs && !values.hashed && values.inputs != inputs {
-			s.findings.addSignatures(r, r.numSignatures, UndeclaredSignature, differentInput)
-		}
+	if recorded >= r.numInputs { // the batch is whole after all
+		s.compareBatch(r, b, recorded)
 		return
 	}
 
 	if b.isAtStart(r, s.cfg.Margin) {
+		s.heads.require(r)
 		if len(b.intents) == 0 {
 			r.atStart = b.outcome
 		}
@@ -87,6 +106,7 @@ func (s *signatures) evaluateWeak(ctx context.Context, r *signRequest, b *batch,
 	}
 
 	r.reported = true
+	undeclared := min(r.numInputs-recorded, r.numSignatures)
 	if b.startsInOlderFile || s.followsDroppedBatch(r) {
 		s.findings.aggregateRequest(NotEvaluated, &r.loggedRequest, undeclared, noProvidedRecord+"only the outcome of their batch was found in the records of "+b.replica.name)
 		return

@@ -73,7 +73,8 @@ func (e *Entry) readData() {
 		(len(results) > 0 && hasOtherType(bytes.TrimSpace(response.BatchResults[1:]), '{')) ||
 		(len(results) > 0 && bytes.ContainsAny(results[0].KeyVersion, "[{"))
 	e.LacksInputs = request.Input == nil && !slices.ContainsFunc(inputs, func(in signInput) bool { return in.Input != nil })
-	if inputs == nil && results == nil { // not a batch request
+	e.IsBatch = inputs != nil || results != nil
+	if !e.IsBatch {
 		e.addItem(&request.signInput, &response.signResult, false)
 		return
 	}
