@@ -47,7 +47,8 @@ func (r *revocation) rehearseReplicas(ctx context.Context) error {
 	defer cancel()
 	reports, err := replicas.Compare(readCtx, r.reports(), replicas.Files{})
 	if err != nil {
-		return fmt.Errorf("the command would fail, because it cannot confirm the revocation with the replicas: %w; in an incident, run it anyway, because it revokes what it can", err)
+		return fmt.Errorf("the command would fail, because it cannot confirm the revocation with the replicas: %w; restore this machine's access to Redis, "+
+			"or in an incident run the command anyway, which may then also delete newer versions, as the plan shows", err)
 	}
 	return r.checkCoverage(ctx, reports)
 }
