@@ -73,8 +73,8 @@ $(TESTING): export SIGNET_DEVSTACK_BIN ?= $(CURDIR)/bin/devstack
 # Tests compare paths, and on macOS the temporary directory is behind a symbolic link.
 $(TESTING): export TMPDIR := $(shell cd "$${TMPDIR:-/tmp}" && pwd -P)
 
-# Only `make soak` tries new cases in each run, and keeps the default of 100 for each property.
-# Otherwise a rare case could fail a change that has nothing to do with it.
+# Property tests have a fixed seed, so that a rare case cannot fail an unrelated change. `make soak`
+# keeps the defaults, a random seed and 100 cases, for those that do not set their own.
 test test-containers test-race test-all cover: export RAPID_CHECKS ?= 25
 $(filter-out soak,$(TESTING)): export RAPID_SEED ?= 1
 
