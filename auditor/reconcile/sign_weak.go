@@ -90,6 +90,9 @@ func (s *signatures) evaluateWeak(ctx context.Context, r *signRequest, b *batch,
 	}
 
 	name := b.outcome.At(b.firstSeq)
+	if last := s.heads.unpaired[r.head]; r.hasHead() && last != nil && last.replica == b.replica {
+		name = last.link.At(b.firstSeq) // a gap may separate the intent records from their outcome
+	}
 	recorded := strays[name].addTo(b)
 	delete(strays, name)
 	if recorded >= r.numInputs { // the batch is whole after all

@@ -152,3 +152,20 @@ func TestDerivationExplainsNoBatch(t *testing.T) {
 
 	compare(t, cfg, t.TempDir()).wantKinds(t, "recorded as a derivation", reconcile.UndeclaredSignature)
 }
+
+// A host that is suspended writes the outcome so late that its intent records count as abandoned.
+func TestGapBeforeLateOutcomeHidesNoIntent(t *testing.T) {
+	w := worldWith(hashedLog, func(w *world) {
+		b := w.recordIntents("r1", w.newToken(ring))
+		w.sign(b)
+		for range 6 {
+			w.advance(time.Minute)
+			w.issueTokens("r2", hmacRing, 1)
+		}
+		w.write("r1", logoutOfAlice)
+		w.recordOutcome(b, audit.OutcomeIssued)
+		w.removeSecondToLastRecord("r1")
+	})
+
+	w.compare(t).wantKinds(t, "an unrelated record is lost", reconcile.BrokenChain)
+}
