@@ -43,9 +43,7 @@ func (r *revocation) awaitReplicas(ctx context.Context, kids []string) (dropped 
 // rehearseReplicas fails a dry run if the replicas have a key that the plan misses, or if their
 // reports cannot be read.
 func (r *revocation) rehearseReplicas(ctx context.Context) error {
-	readCtx, cancel := context.WithTimeout(ctx, r.checkTimeout)
-	defer cancel()
-	reports, err := replicas.Compare(readCtx, r.reports(), replicas.Files{})
+	reports, err := replicas.Compare(ctx, r.reports(), replicas.Files{})
 	if err != nil {
 		return fmt.Errorf("the command would fail, because it cannot confirm the revocation with the replicas: %w; restore this machine's access to Redis, "+
 			"or in an incident run the command anyway, which may then also delete newer versions, as the plan shows", err)
