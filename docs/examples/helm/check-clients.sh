@@ -13,7 +13,7 @@ render() {
   helm template signet deploy/chart --values "$1/values.yaml" > all.yaml
   yq -r 'select(.kind == "ConfigMap" and .metadata.name == "signet") | .data["signet.yaml"]' all.yaml > "$2/signet.yaml"
   yq -r 'select(.kind == "ConfigMap" and .metadata.name == "signet-clients") | .data["clients.yaml"] // "clients: []"' all.yaml > "$2/clients/clients.yaml"
-  cp "$1"/clients/*.yaml "$2/clients"
+  if [ -d "$1/clients" ]; then cp "$1"/clients/*.yaml "$2/clients"; fi
 }
 render base old
 render . new
