@@ -66,7 +66,7 @@ func TestCrashInAnotherChainExplainsNoRemovedRecord(t *testing.T) {
 			w.recordIntents("r1", w.newToken(ring))
 			w.startWithoutFile("r1")
 			w.issueTokens("r1", ring, 1)
-			w.removeSecondToLastRecord("r1")
+			w.removeSecondToLastRecord()
 		})
 
 		w.compare(t).wantKinds(t, "record removed", reconcile.UndeclaredSignature, reconcile.BrokenChain)
@@ -164,7 +164,7 @@ func TestGapBeforeLateOutcomeHidesNoIntent(t *testing.T) {
 		}
 		w.write("r1", logoutOfAlice)
 		w.recordOutcome(b, audit.OutcomeIssued)
-		w.removeSecondToLastRecord("r1")
+		w.removeSecondToLastRecord()
 	})
 
 	w.compare(t).wantKinds(t, "an unrelated record is lost", reconcile.BrokenChain)
