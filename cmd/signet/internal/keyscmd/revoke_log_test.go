@@ -15,9 +15,13 @@ import (
 
 const logHead = "signet-revocations/data/log/head"
 
+func (f *keysFixture) log() *revocationlog.Log {
+	return revocationlog.New(revocationlog.Config{Vault: f.Vault, Path: strings.TrimSuffix(logHead, "/head")})
+}
+
 func (f *keysFixture) loggedKIDs(t *testing.T) []string {
 	t.Helper()
-	head, err := revocationlog.New(revocationlog.Config{Vault: f.Vault, Path: strings.TrimSuffix(logHead, "/head")}).Read(t.Context())
+	head, err := f.log().Read(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
