@@ -271,6 +271,38 @@ func TestRetirementIsRecorded(t *testing.T) {
 	}
 }
 
+// After a restore, version 1 of an HS256 ring signs again. Redis still has the retirement below the
+// lost version 2, which a keeper would repeat as soon as the ring has a version 2 again.
+func TestRotationForgetsRetirementOfLostVersion(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		recorded, want int
+		otherVault     bool
+	}{
+		"Vault has lost the version": {recorded: 2},
+		"Vault has the version":      {recorded: 1, want: 1},
+		"different Vault":            {recorded: 2, want: 2, otherVault: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t, ringConfig("hs", signer.HS256))
+			f.cfg.OtherVault = c.otherVault
+			if err := f.redis.Retirements.Save(t.Context(), "hs", c.recorded, "kid"); err != nil {
+				t.Fatal(err)
+			}
+			p, err := f.operator().PlanRotate(t.Context(), "hs")
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			f.apply(p)
+
+			got, _, _ := f.redis.Retirements.Load(t.Context(), "hs")
+			expect.Equal(t, "recorded version", got, c.want)
+		})
+	}
+}
+
 // newTwoVersionFixture returns a fixture in which version 1 is retiring and version 2 is
 // active.
 func newTwoVersionFixture(t *testing.T) *fixture {
