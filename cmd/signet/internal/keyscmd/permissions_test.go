@@ -87,3 +87,13 @@ func TestKeysDryRunWhileSealed(t *testing.T) {
 	f.Vault.Seal(true)
 	f.runKeys(t, clitest.ExitOK, []string{"revoke", "--dry-run", "--kid", strings.Repeat("A", 43)}, "sealed")
 }
+
+// The host's login cannot replace the rule on another machine, or once an incident has locked it out.
+func TestKeysRevokeDryRunChecksLogRule(t *testing.T) {
+	const secrets = "signet-revocations/data/log/*"
+	f := newKeysFixture(t)
+	f.deny(secrets)
+
+	f.runKeys(t, clitest.ExitFailed, []string{"revoke", "--all", "--dry-run"}, `path "`+secrets+`" {`, "cannot write to "+secrets)
+	f.runKeys(t, clitest.ExitOK, []string{"rotate", "--dry-run"})
+}
