@@ -123,7 +123,7 @@ var (
 		"run `signet vault check`, and check the keys with `signet keys list`")
 	// RevocationLogChanged is a change to the revocation log that Signet does not make.
 	RevocationLogChanged = defineKind("revocation_log_changed", 0,
-		"contact the identity's owner, run `signet vault init`, and back up Redis, which may have the only copy of earlier revocations")
+		"contact the identity's owner, restore any deleted secret with `vault kv undelete`, run `signet vault init`, and back up Redis, which may have the only copy of earlier revocations")
 	// RootTokenCreated means that a root token was generated with unseal or recovery keys,
 	// or created by another root token.
 	RootTokenCreated = defineKind("root_token_made", 0,

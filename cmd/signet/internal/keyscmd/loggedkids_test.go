@@ -76,7 +76,7 @@ func TestKeysListWarnsOnceIfLogIsUnavailable(t *testing.T) {
 	}{
 		"denied":       {http.StatusForbidden, "permission denied", "signet-key-operator policy"},
 		"not mounted":  {http.StatusNotFound, "no handler for route", "mounts the log's engine"},
-		"deleted head": {http.StatusNotFound, "the secret's newest version was deleted", "replaces the log"},
+		"deleted head": {http.StatusNotFound, "the secret's newest version was deleted", "`vault kv undelete`"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newKeysFixture(t)
