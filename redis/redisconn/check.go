@@ -218,7 +218,7 @@ func checkEviction(info map[string]string) (f findings) {
 	case "":
 		f.warnUnknown("its maxmemory-policy", "make sure maxmemory-policy is noeviction; change it only as in "+SettingsGuide)
 	default:
-		f.warn(fmt.Sprintf("maxmemory-policy is %s, so under memory pressure Redis evicts sessions, and requests that need it receive a 503", policy),
+		f.warn(fmt.Sprintf("maxmemory-policy is %s, so under memory pressure Redis evicts sessions, which logs their users out", policy),
 			"if this Redis is also a cache, move Signet to its own, because noeviction would stop the cache's writes and all logins; "+
 				"otherwise, run `CONFIG SET maxmemory-policy noeviction` as in "+SettingsGuide)
 	}

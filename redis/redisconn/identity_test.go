@@ -21,7 +21,7 @@ func TestIdentityChangesOnlyIfDataMayHave(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return info.Identity()
+		return info.Identity
 	}
 	admin := redistest.Open(t, redisconn.Config{Addresses: []string{second}, Timeout: time.Minute})
 	replicate := func(host, port string) {
