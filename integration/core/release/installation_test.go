@@ -34,8 +34,7 @@ type replica struct {
 }
 
 // An installation is a deployment that was set up by the released binary. It has two
-// replicas: "release" runs that binary, and "head" runs the current one. The head is not ready
-// until upgradeVault has run.
+// replicas: "release" runs that binary, and "head" runs the current one.
 type installation struct {
 	*harness.Stack
 

@@ -26,7 +26,7 @@ func TestLongMixedVersions(t *testing.T) {
 	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
 	i := install(t)
-	if !t.Run("vault init upgrades the release's setup and logs no one out", i.upgradeVault) {
+	if !t.Run("the head serves the release's setup, and vault init logs no one out", i.upgradeVault) {
 		return
 	}
 	i.runBothWays(t, "both replicas publish a rotated key", i.checkRotation)
@@ -53,19 +53,16 @@ func (i *installation) runBothWays(t *testing.T, name string, check func(t *test
 }
 
 // upgradeVault runs the current `signet vault init` against a Vault that the release initialized,
-// while both replicas are running.
+// while both replicas are running. The head must serve before that too, because the changelog has
+// no step for Vault.
 func (i *installation) upgradeVault(t *testing.T) {
 	_, token := i.release.StartSession(t, i.Demo, "user:early")
-	harness.Eventually(t, maxWait, "the head names the command", func() bool {
-		return i.head.Probe("/livez") != 0 && strings.Contains(i.head.Ops(t, "/readyz"), "signet vault init")
-	})
-	expect.Equal(t, "status of /readyz", i.head.Probe("/readyz"), http.StatusServiceUnavailable)
+	i.head.WaitReady(t)
 	verify(t, i.release, i.head.ClientCredentials(t, i.Demo))
-	i.head.WithoutRetries().Refresh(t, i.Demo, token).Want(t, http.StatusServiceUnavailable)
+	_, token = i.refresh(t, i.head, token)
 
 	i.run(t, i.head.binary, "vault", "init")
 
-	i.head.WaitReady(t)
 	_, token = i.refresh(t, i.release, token)
 	i.refresh(t, i.head, token)
 	i.run(t, i.head.binary, "vault", "init", "--dry-run", "--exit-code")
@@ -312,16 +309,8 @@ func (i *installation) checkRecords(t *testing.T) {
 		t.Errorf("%d processes wrote to %s, want 3 (release, head, release)", n, i.Records(0))
 	}
 	args := []string{"audit", "reconcile", "--vault-log", i.Vault.AuditLog(t), "--records", i.Records(0), "--records", i.Records(1)}
-	i.run(t, i.head.binary, args...) // fails on any finding
-
-	// The changelog therefore has the audit host upgraded first.
-	var report struct{ Findings []struct{ Kind string } }
-	old := harness.Command{Program: i.release.binary, VaultToken: i.Vault.RootToken}.Run(t, append(args, "-o", "json", "--config", i.Config(0))...)
-	if err := json.Unmarshal([]byte(old.Stdout), &report); err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range report.Findings {
-		expect.Equal(t, "finding of the release's auditor", f.Kind, "policy_changed")
+	for _, binary := range []string{i.head.binary, i.release.binary} {
+		i.run(t, binary, args...) // fails on any finding
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // A scriptLine is a command line that succeeds, with the number of lines that it writes to stderr.
-// No number may grow: each is at most that of 0.21.0, or zero for a later command.
+// No number may grow: each is at most that of 0.22.0, or zero for a later command.
 type scriptLine struct {
 	line   string
 	stderr int
