@@ -1,9 +1,7 @@
 package refresh_test
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -11,15 +9,13 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"signet/refresh"
 	"signet/testutil/expect"
 )
 
 // A load balancer sends new connections to the promoted server, and leaves the others open.
-func TestReplayDoesNotUseConnectionsToFormerPrimary(t *testing.T) {
+func TestConnectionsToFormerPrimaryAreRetired(t *testing.T) {
 	t.Parallel()
 	w, promoted := newWorld(t, 1), startShard(t)
-	promoted.with(func() { promoted.runID = 7 })
 	var address atomic.Pointer[string]
 	address.Store(new(w.shards[0].Addr()))
 	db := redis.NewClient(&redis.Options{
@@ -28,55 +24,73 @@ func TestReplayDoesNotUseConnectionsToFormerPrimary(t *testing.T) {
 			return new(net.Dialer).DialContext(ctx, network, *address.Load())
 		},
 	})
-	p := w.startWith(db)
-	w.must(p.guard.Sync(t.Context()))
+	p := w.startWith(db, false)
+	w.must(p.repair(t.Context()))
 	w.must(p.denied.Deny(t.Context(), "revoked", time.Hour))
 
 	address.Store(new(promoted.Addr()))
 	busy := db.Conn()
 	w.must(busy.Ping(t.Context()).Err()) // so that the next command needs a new connection
-	w.must(p.guard.Sync(t.Context()))
+	w.must(p.repair(t.Context()))
 	w.must(busy.Close())
 
 	expect.Equal(t, "the promoted server has the revocation", promoted.Exists("signet:jti:revoked"), true)
 }
 
-// A pipelineHook replaces the execution of pipelines.
-type pipelineHook func(cmds []redis.Cmder, send func() error) error
+func TestChangedRedisWaitsForOneReadAndNoWrite(t *testing.T) {
+	t.Parallel()
+	for _, shards := range []int{1, 3} {
+		w := newWorld(t, shards)
+		p := w.startSynced()
+		u := w.mustLogIn(p)
+		w.vault.Seal(true)
+		w.wantAccess(p, u, everything)
 
-func (pipelineHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
-func (pipelineHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+		for _, s := range w.shards {
+			s.restart()
+		}
+		w.wantUnavailable(p, u)
+		expect.Equal(t, "untrusted", p.guard.Status().Untrusted, true)
 
-func (h pipelineHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error {
-		return h(cmds, func() error { return next(ctx, cmds) })
+		w.vault.Seal(false)
+		reads, writes := w.vault.Calls("read", logPath+"/head"), w.vault.Calls("write", logPath+"/head")
+		w.wantAccess(p, u, everything)
+		if n := w.vault.Calls("read", logPath+"/head") - reads; n < 1 || n > shards {
+			t.Errorf("got %d reads, want one for each of at most %d servers", n, shards)
+		}
+		expect.Equal(t, "writes", w.vault.Calls("write", logPath+"/head")-writes, 0)
 	}
 }
 
-func TestFailedSecondAttemptDoesNotKeepUntrustedResults(t *testing.T) {
+// A proxy presents one of its shards after another.
+func TestKnownServerNeedsNoRead(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
-	db := w.connect()
-	var attempts atomic.Int32
-	var p *process
-	db.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
-		if cmds[0].Name() != "get" {
-			return send()
-		}
-		if attempts.Add(1) > 1 {
-			return net.ErrClosed
-		}
-		w.shards[0].with(func() { w.shards[0].runID++ })
-		return cmp.Or(p.guard.Sync(t.Context()), send())
-	}))
-	p = w.startWith(db)
-	w.must(p.guard.Sync(t.Context()))
-	stopped, stop := context.WithCancel(t.Context())
-	stop()
-	w.must(p.guard.Run(stopped)) // only a guard that runs makes a second attempt
+	p, s := w.startSynced(), w.shards[0]
+	s.restart()
+	u := w.mustLogIn(p)
 
-	_, err := p.IsLoggedOut(t.Context(), refresh.Login{SignedAt: time.Now()}, refresh.Owner{Subject: "user:alice", ClientID: "login"})
+	w.vault.Seal(true)
+	s.with(func() { s.runID -= 2 })
+	s.restart()
+	w.wantAccess(p, u, everything)
+}
 
-	expect.Equal(t, "attempts", attempts.Load(), 2)
-	expect.Equal(t, "the result is unavailable", errors.Is(err, refresh.ErrUnavailable), true)
+func TestServerWithoutIdentityMayBeNewAtEachConnection(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	s := w.shards[0]
+	s.with(func() { s.noInfo = true })
+	p, second := w.startSynced(), w.startSynced()
+	u, other := w.mustLogIn(p), w.mustLogIn(second)
+	restore := s.backUp()
+	w.must(named("sid").revoke(t.Context(), p, u))
+
+	restore()
+	s.restart()
+	w.wantAccess(second, u, sessionlessToken)
+
+	w.vault.Seal(true)
+	s.restart()
+	w.wantAccess(second, other, everything)
 }

@@ -62,7 +62,7 @@ func TestReportsAreStored(t *testing.T) {
 		"full Redis": func(t *testing.T) redisconn.Config {
 			return redisconn.Config{Addresses: []string{redistest.Start(t, "--maxmemory", "1", "--maxmemory-policy", "noeviction")}}
 		},
-		"ACL of 0.21.0": func(t *testing.T) redisconn.Config {
+		"ACL of the previous release": func(t *testing.T) redisconn.Config {
 			rule := strings.Split(doctest.Read(t, "integration/core/redis/testdata/released/users.acl").Text, "\n")[1]
 			acl := "user default on nopass " + rule[strings.Index(rule, "~"):]
 			return redisconn.Config{Addresses: []string{redistest.Start(t, "--aclfile", testutil.TempFile(t, "users.acl", acl))}}

@@ -18,15 +18,24 @@ func TestRevocationBanners(t *testing.T) {
 		guard        redisstate.GuardStatus
 		discardedAgo time.Duration
 		want         string // empty if the page must not mention the log
+		card         string
 	}{
-		"healthy":        {},
-		"no policy":      {log: revocationlog.Status{Err: vaultapi.ErrPermissionDenied}, want: "signet vault init"},
-		"unreadable":     {log: revocationlog.Status{Err: revocationlog.ErrUnreadable}, want: "The revocation log is unusable"},
-		"outage":         {log: revocationlog.Status{Err: errors.New("timeout")}, want: "Logouts take effect, but fail"},
+		"healthy":        {card: "up to date"},
+		"no policy":      {log: revocationlog.Status{WriteErr: vaultapi.ErrPermissionDenied}, want: "signet vault init"},
+		"unreadable":     {log: revocationlog.Status{WriteErr: revocationlog.ErrUnreadable}, want: "The revocation log is unusable"},
+		"outage":         {log: revocationlog.Status{ReadErr: errors.New("timeout")}, want: "Logouts take effect, but fail"},
 		"discarded":      {discardedAgo: time.Minute, want: "were discarded"},
 		"discarded once": {discardedAgo: 2 * time.Hour},
-		"catching up":    {guard: redisstate.GuardStatus{Untrusted: 1}},
-		"evicting":       {guard: redisstate.GuardStatus{Untrusted: 1, Err: redisstate.ErrEvicting}, want: "it evicts keys"},
+		"full":           {log: revocationlog.Status{Full: true}, want: "The revocation log is full", card: "log full"},
+		"reading":        {guard: redisstate.GuardStatus{Untrusted: true, Copying: true}, card: "reading the log"},
+		"copying":        {guard: redisstate.GuardStatus{Copying: true}, card: "copying the log into Redis"},
+		"without Redis":  {guard: redisstate.GuardStatus{Copying: true, WithoutRedis: true}, card: "checking without Redis"},
+		"untrusted": {
+			log:   revocationlog.Status{ReadErr: errors.New("timeout")},
+			guard: redisstate.GuardStatus{Untrusted: true},
+			want:  "Redis may lack revocations",
+			card:  "log unavailable",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -41,6 +50,9 @@ func TestRevocationBanners(t *testing.T) {
 
 			if !strings.Contains(page, c.want) || strings.Contains(page, "revocation log") != (c.want != "") {
 				t.Errorf("want %q in:\n%s", c.want, page)
+			}
+			if !strings.Contains(page, c.card) {
+				t.Errorf("want %q in:\n%s", c.card, page)
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"signet/testutil"
 	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaulttest"
 )
 
 // runFor runs the log's background work for d.
@@ -37,7 +38,7 @@ func TestRunWritesOnlyForAReason(t *testing.T) {
 			_, err := f.Append(f.t.Context(), change(time.Hour, "a"))
 			f.wantError(err, vaultapi.ErrSealed)
 			f.vault.Seal(false)
-			f.read() // which clears the error
+			f.writeErr = nil
 		}, 1},
 		{"the head has an invalid part", func(f *fixture) {
 			f.overwrite("head", `{"v":1,"log":"x","writes":[{"tag":"t","entries":["junk"]}]}`)
@@ -58,24 +59,48 @@ func TestRunWritesOnlyForAReason(t *testing.T) {
 }
 
 func TestRunFindsWritesOfOtherReplicas(t *testing.T) {
-	run(t, func(f *fixture) {
-		f.add(time.Hour, "a")
-		time.AfterFunc(time.Second, func() {
-			if err := f.open().AppendKIDs(f.t.Context(), []string{kid}); err != nil {
-				f.t.Error(err)
-			}
+	for _, c := range []struct {
+		name    string
+		prepare func(*fixture)
+		within  time.Duration
+	}{
+		{"normally", func(*fixture) {}, PollInterval},
+		{"in a hurry", func(f *fixture) { f.Hurry() }, 1500 * time.Millisecond},
+		{"after a failed read", func(f *fixture) { f.failReads("head") }, 1500 * time.Millisecond},
+		{"while its own write hangs", func(f *fixture) { f.Log = f.open(func(c *Config) { c.Vault = hangingWrites{f.vault} }) }, PollInterval},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.add(time.Hour, "a")
+				c.prepare(f)
+				time.AfterFunc(time.Millisecond, func() {
+					f.vault.Fail(nil)
+					if _, err := f.open().Append(f.t.Context(), Change{Entries: change(time.Hour, "b", "c").Entries, KIDs: []string{kid}}); err != nil {
+						f.t.Error(err)
+					}
+				})
+
+				f.runFor(c.within)
+
+				expect.Equal(f.t, "kids", f.Head().KIDs(), []string{kid})
+				f.wantInMemory(f.Log, "b", "c")
+				time.Sleep(writeTimeout) // for the write that hangs
+			})
 		})
+	}
+}
 
-		f.runFor(time.Second + PollInterval)
+type hangingWrites struct{ *vaulttest.Fake }
 
-		expect.Equal(f.t, "kids", f.Head().KIDs(), []string{kid})
-	})
+func (hangingWrites) Write(ctx context.Context, _ string, _, _ any) (vaultapi.Meta, error) {
+	<-ctx.Done()
+	return vaultapi.Meta{}, vaultapi.ErrUnavailable
 }
 
 func TestLogIsUsableWhileItsRequestsSucceed(t *testing.T) {
 	run(t, func(f *fixture) {
 		usable := func() float64 { return testutil.MetricSum(f.t, f.metrics, "signet_revocation_log_usable") }
-		expect.Equal(f.t, "position of a log that was never written", f.read().Position(), Position{})
+		f.read()
 		expect.Equal(f.t, "after a read", usable(), 0)
 
 		f.add(time.Hour, "a")

@@ -21,9 +21,12 @@ import (
 	"signet/vaultkeys/vaulttest"
 )
 
-const path = "signet-revocations/data/log"
+const (
+	path  = "signet-revocations/data/log"
+	slots = 12
+)
 
-// A fixture is a log of four slots with two entries each. It needs a synctest bubble.
+// A fixture is a log of three buckets with eight entries each. It needs a synctest bubble.
 type fixture struct {
 	*Log
 
@@ -44,7 +47,7 @@ func run(t *testing.T, test func(*fixture)) {
 
 // open returns another process's view of the log.
 func (f *fixture) open(changes ...func(*Config)) *Log {
-	c := Config{Vault: f.vault, Path: path, Logger: slog.New(slog.DiscardHandler), Slots: 4, SegmentSize: 2}
+	c := Config{Vault: f.vault, Path: path, Logger: slog.New(slog.DiscardHandler), Slots: slots, SegmentSize: 2}
 	for _, change := range changes {
 		change(&c)
 	}
@@ -72,14 +75,21 @@ func (f *fixture) wantError(err, want error) {
 	}
 }
 
-// add writes each key by itself, and returns the last position.
-func (f *fixture) add(ttl time.Duration, keys ...string) Position {
+// add writes each key by itself.
+func (f *fixture) add(ttl time.Duration, keys ...string) {
 	f.t.Helper()
 	for _, key := range keys {
 		_, err := f.Append(f.t.Context(), change(ttl, key))
 		f.must(err)
 	}
-	return f.Head().Position()
+}
+
+// numbered returns n keys, in order.
+func numbered(prefix string, n int) (keys []string) {
+	for i := range n {
+		keys = append(keys, fmt.Sprintf("%s%03d", prefix, i))
+	}
+	return keys
 }
 
 func (f *fixture) read() *Head {
@@ -89,14 +99,25 @@ func (f *fixture) read() *Head {
 	return head
 }
 
-func (f *fixture) keysAfter(p Position) (keys []string) {
+// keys returns the unexpired keys in Vault, in order.
+func (f *fixture) keys() (keys []string) {
 	f.t.Helper()
-	f.must(f.Replay(f.t.Context(), f.read(), p, func(entries []Entry) error {
-		for _, e := range entries {
-			keys = append(keys, e.Key)
-		}
-		return nil
-	}))
+	f.read()
+	for reader, more := f.NewReader(), true; more; {
+		var entries []Entry
+		var err error
+		entries, more, err = reader.Next(f.t.Context())
+		f.must(err)
+		keys = append(keys, keysOf(entries)...)
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+func keysOf(entries []Entry) (keys []string) {
+	for _, e := range entries {
+		keys = append(keys, e.Key)
+	}
 	return keys
 }
 
@@ -118,37 +139,6 @@ func (f *fixture) overwrite(name, text string) {
 
 var kid = strings.Repeat("A", 43)
 
-func TestReplayStartsAfterThePosition(t *testing.T) {
-	run(t, func(f *fixture) {
-		keys := []string{"a", "b", "c", "d", "e", "f"}
-		positions := []Position{{}}
-		for _, key := range keys {
-			positions = append(positions, f.add(time.Hour, key))
-		}
-
-		for i, p := range positions {
-			expect.Equal(f.t, fmt.Sprintf("keys after %d", i), strings.Join(f.keysAfter(p), ""), strings.Join(keys[i:], ""))
-		}
-	})
-}
-
-func TestPositionFromAnotherHistoryReplaysEverything(t *testing.T) {
-	run(t, func(f *fixture) {
-		f.add(time.Hour, "a")
-		backup := f.vault.Secrets()
-		same := f.add(time.Hour, "lost")
-		beyond := f.add(time.Hour, "lost2", "lost3", "lost4")
-		f.vault.RestoreSecrets(backup)
-		f.add(time.Hour, "b", "c")
-
-		other := f.Head().Position()
-		other.Log = "other"
-		for name, p := range map[string]Position{"same place": same, "beyond the head": beyond, "another log": other, "negative": {Log: same.Log, Write: -5, Tag: "x"}} {
-			expect.Equal(f.t, name, f.keysAfter(p), []string{"a", "b", "c"})
-		}
-	})
-}
-
 // The restored secret reaches the version that the first writer last saw.
 func TestWriterDoesNotUndoWritesAfterRestore(t *testing.T) {
 	run(t, func(f *fixture) {
@@ -159,7 +149,7 @@ func TestWriterDoesNotUndoWritesAfterRestore(t *testing.T) {
 		f.must(err)
 
 		f.add(time.Hour, "b")
-		expect.Equal(f.t, "keys", f.keysAfter(Position{}), []string{"a", "b"})
+		expect.Equal(f.t, "keys", f.keys(), []string{"a", "b"})
 	})
 }
 
@@ -184,11 +174,11 @@ func TestConcurrentWritersLoseNothing(t *testing.T) {
 		}
 		wg.Wait()
 
-		expect.Equal(f.t, "keys", slices.Sorted(slices.Values(f.keysAfter(Position{}))), slices.Sorted(slices.Values(want)))
+		expect.Equal(f.t, "keys", slices.Compact(f.keys()), slices.Sorted(slices.Values(want))) // a merge that is repeated may choose another bucket
 	})
 }
 
-func TestCallersShareTenWritesASecond(t *testing.T) {
+func TestCallersShareTenWritesASecondAfterABurst(t *testing.T) {
 	run(t, func(f *fixture) {
 		log := f.open(func(c *Config) { c.Slots, c.SegmentSize = 0, 0 })
 		end := time.Now().Add(time.Second)
@@ -203,13 +193,24 @@ func TestCallersShareTenWritesASecond(t *testing.T) {
 		wg.Wait()
 
 		// There is a write at each end of the second.
-		expect.Equal(f.t, "writes", f.vault.Calls("write", path+"/head"), 11)
+		expect.Equal(f.t, "writes", f.vault.Calls("write", path+"/head"), writeBurst+11)
+	})
+}
+
+func TestFewWritesInARowAreNotPaced(t *testing.T) {
+	run(t, func(f *fixture) {
+		for _, prefix := range []string{"a", "b"} {
+			start := time.Now()
+			f.add(time.Second, numbered(prefix, 20)...)
+			expect.Equal(f.t, "time of 20 writes", time.Since(start), 0)
+			time.Sleep(time.Minute)
+		}
 	})
 }
 
 func TestBusyReplicasStopConflicting(t *testing.T) {
 	run(t, func(f *fixture) {
-		const replicas, writesEach = 8, 50
+		const replicas, writesEach = 8, 200
 		f.vault.Hook(func(context.Context, string, string) { time.Sleep(time.Millisecond) })
 		var wg sync.WaitGroup
 		for range replicas {
@@ -233,65 +234,8 @@ func TestBusyReplicasStopConflicting(t *testing.T) {
 
 func TestRepeatedEntryTakesNoRoom(t *testing.T) {
 	run(t, func(f *fixture) {
-		first := f.add(time.Hour, "a")
-		expect.Equal(f.t, "position", f.add(time.Hour, "a", "a"), first)
-	})
-}
-
-func TestFullLogRecordsWhatItDrops(t *testing.T) {
-	run(t, func(f *fixture) {
-		before := f.add(time.Minute, "short")
-		time.Sleep(time.Second)
-		atLoss := time.Now()
-		last := f.add(time.Hour, "a", "b")
-		f.add(time.Hour, "c", "d", "e", "f")
-		expect.Equal(f.t, "loss while everything fits", f.read().Lost(Position{}), 0)
-
-		f.add(time.Hour, "g", "h", "i")
-		head := f.read()
-		expect.Equal(f.t, "keys", f.keysAfter(before), []string{"c", "d", "e", "f", "g", "h", "i"})
-		expect.Equal(f.t, "loss for a server that has the dropped entries", head.Lost(last), 0)
-		expect.Equal(f.t, "loss for a server that lacks them", head.Lost(before), atLoss.Add(defaultWriteInterval).UnixMilli())
-
-		time.Sleep(2 * time.Hour)
-		expect.Equal(f.t, "loss once they have expired", f.read().Lost(before), 0)
-	})
-}
-
-// The position is further on than the dropped entries, but in a history that never had them.
-func TestPositionFromBeforeRestoreLacksWhatIsDroppedAfterIt(t *testing.T) {
-	run(t, func(f *fixture) {
-		f.add(time.Hour, "a")
-		backup := f.vault.Secrets()
-		old := f.add(time.Hour, "b", "c", "d", "e", "f")
-		f.vault.RestoreSecrets(backup)
-		f.add(time.Hour, "g", "h", "i", "j", "k", "l", "m", "n", "o")
-
-		expect.Equal(f.t, "lacks a dropped entry", f.read().Lost(old) != 0, true)
-	})
-}
-
-func TestDroppingExpiredEntriesIsNoLoss(t *testing.T) {
-	run(t, func(f *fixture) {
-		f.add(time.Minute, "a", "b", "c")
-		time.Sleep(time.Hour)
-		f.add(time.Hour, "d", "e", "f", "g", "h", "i")
-		expect.Equal(f.t, "loss", f.read().Lost(Position{}), 0)
-	})
-}
-
-func TestRunErasesExpiredEntries(t *testing.T) {
-	run(t, func(f *fixture) {
-		f.add(time.Minute, "gone1", "gone2", "gone3")
-		f.add(24*time.Hour, "kept1", "kept2")
-		f.add(time.Minute, "gone4")
-		f.runFor(11 * time.Minute)
-
-		if text := f.stored(); strings.Contains(text, "gone") {
-			f.t.Errorf("expired entries remain: %s", text)
-		}
-		expect.Equal(f.t, "keys", f.keysAfter(Position{}), []string{"kept1", "kept2"})
-		expect.Equal(f.t, "first segment", f.read().segment.First, 2)
+		f.add(time.Hour, "a", "a", "a")
+		expect.Equal(f.t, "keys", f.keys(), []string{"a"})
 	})
 }
 
@@ -306,7 +250,7 @@ func TestWrongClockErasesNothing(t *testing.T) {
 				_, err = wrong.Append(f.t.Context(), change(time.Hour, "b"))
 				f.must(err)
 
-				expect.Equal(f.t, "keys", f.keysAfter(Position{}), []string{"a", "b"})
+				expect.Equal(f.t, "keys", f.keys(), []string{"a", "b"})
 			})
 		})
 	}
@@ -382,7 +326,7 @@ func TestInvalidPartsAreDiscardedPermanently(t *testing.T) {
 		f.runFor(time.Second)
 		time.Sleep(3 * time.Hour)
 
-		expect.Equal(f.t, "keys", f.keysAfter(Position{}), []string{"good"})
+		expect.Equal(f.t, "keys", f.keys(), []string{"good"})
 		expect.Equal(f.t, "kids", f.read().KIDs(), []string{kid})
 		expect.Equal(f.t, "logout of all users", f.read().LogoutAll(), 0)
 		expect.Equal(f.t, "alarm", f.Status().DiscardedAt.IsZero(), false)
@@ -400,7 +344,7 @@ func TestQueueIsWrittenWhenVaultReturns(t *testing.T) {
 
 		f.vault.Seal(false)
 		f.runFor(time.Second)
-		expect.Equal(f.t, "keys", slices.Sorted(slices.Values(f.keysAfter(Position{}))), []string{"a", "b", "c"})
+		expect.Equal(f.t, "keys", f.keys(), []string{"a", "b", "c"})
 		expect.Equal(f.t, "queued afterward", f.Status().Queued, 0)
 	})
 }
@@ -411,7 +355,7 @@ func TestEntryIsWrittenAlthoughItsCallerHasLeft(t *testing.T) {
 		cancel()
 		_, _ = f.Append(ctx, change(time.Hour, "a")) // either result is right
 		synctest.Wait()
-		expect.Equal(f.t, "keys", f.keysAfter(Position{}), []string{"a"})
+		expect.Equal(f.t, "keys", f.keys(), []string{"a"})
 	})
 }
 
@@ -428,43 +372,6 @@ func TestQueueIsBounded(t *testing.T) {
 		expect.Equal(f.t, "queued", f.Status().Queued, maxQueued)
 		expect.Equal(f.t, "forgotten", testutil.MetricSum(f.t, f.metrics, "signet_revocations_forgotten_total"), 5)
 	})
-}
-
-func TestUnreadableLogIsReplaced(t *testing.T) {
-	remove := func(name string) func(*fixture) {
-		return func(f *fixture) {
-			_, err := f.vault.Delete(f.t.Context(), path+"/"+name)
-			f.must(err)
-		}
-	}
-	for name, c := range map[string]struct {
-		damage func(*fixture)
-		want   []string
-	}{
-		"garbled head":    {func(f *fixture) { f.overwrite("head", "{") }, []string{"x", "y", "z"}},
-		"deleted head":    {remove("head"), []string{"x", "y", "z"}},
-		"garbled segment": {func(f *fixture) { f.overwrite("1", "[]") }, []string{"a", "d", "x", "y", "z"}},
-		"deleted segment": {remove("1"), []string{"a", "d", "x", "y", "z"}},
-		"deleted next slot": {func(f *fixture) {
-			f.overwrite("2", "old")
-			remove("2")(f)
-		}, []string{"a", "b", "c", "d", "x", "y", "z"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			run(t, func(f *fixture) {
-				f.add(time.Hour, "a", "b", "c", "d")
-				f.must(f.Check(f.t.Context()))
-				c.damage(f)
-				f.wantError(f.Check(f.t.Context()), ErrUnreadable)
-
-				f.must(f.Replace(f.t.Context()))
-				f.must(f.Check(f.t.Context()))
-				f.add(time.Hour, "x", "y", "z")
-				expect.Equal(f.t, "keys", f.keysAfter(Position{}), c.want)
-				expect.Equal(f.t, "loss", f.read().Lost(Position{}), 0)
-			})
-		})
-	}
 }
 
 func TestWriteToDeletedSecretNamesTheRemedy(t *testing.T) {
@@ -499,14 +406,14 @@ func TestEngineWithoutCheckAndSetConfirmsNothing(t *testing.T) {
 }
 
 func FuzzParseSegment(f *testing.F) {
-	f.Add(`{"v":1,"log":"x","n":3,"first":1,"kids":["k"],"loss":{"at":1},"writes":[{"tag":"t","at":1,"entries":["token 0 9 jti:a",3]}]}`)
+	f.Add(`{"v":1,"log":"x","n":3,"first":1,"buckets":[[1,2]],"kids":["k"],"loss":{"at":1},"writes":[{"tag":"t","at":1,"entries":["token 0 9 jti:a",3]}]}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		now := time.Unix(1_800_000_000, 0)
 		s, err := parseSegment(text, now)
 		if err != nil {
 			return
 		}
-		_ = (&Head{segment: s}).Position() // must not panic
+		_, _ = s.mergedAt(), s.revisionOf(s.Number-1) // must not panic
 		for _, w := range s.Writes {
 			for _, e := range w.Entries {
 				if e.Key == "" || time.UnixMilli(e.At).After(now.Add(MaxTimeAhead)) {

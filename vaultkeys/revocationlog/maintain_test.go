@@ -1,6 +1,8 @@
 package revocationlog
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,8 +24,8 @@ func (f *fixture) failReads(name string) {
 func TestFailedReadIsNotTakenForDamage(t *testing.T) {
 	check := func(f *fixture) error { return f.Check(f.t.Context()) }
 	replace := func(f *fixture) error { return f.Replace(f.t.Context()) }
-	seal := func(f *fixture) error {
-		_, err := f.Append(f.t.Context(), change(time.Hour, "e"))
+	merge := func(f *fixture) error {
+		_, err := f.Append(f.t.Context(), change(time.Hour, "x", "y"))
 		return err
 	}
 	for _, c := range []struct {
@@ -33,11 +35,11 @@ func TestFailedReadIsNotTakenForDamage(t *testing.T) {
 		{"checking a segment", "1", check},
 		{"replacing the head", "head", replace},
 		{"replacing a segment", "1", replace},
-		{"sealing the head", "2", seal},
+		{"merging the head", "1", merge},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			run(t, func(f *fixture) {
-				f.add(time.Hour, "a", "b", "c", "d", "full")
+				f.add(time.Hour, numbered("a", 10)...)
 				before := f.stored()
 
 				f.failReads(c.secret)
@@ -61,13 +63,72 @@ func TestCheckOfBusyLogFindsNoDamage(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			run(t, func(f *fixture) {
-				f.add(time.Hour, "a", "b")
+				f.freeze(slots-1, time.Hour)
 				f.before(func(_, p string) bool { return p == path+"/0" }, func() {
-					f.add(time.Hour, "c", "d", "e", "f", "g", "h", "i", "j")
+					f.add(time.Hour, numbered("a", 16)...)
 					c.meanwhile(f)
 				})
 
 				f.wantError(f.open().Check(f.t.Context()), c.want)
+			})
+		})
+	}
+}
+
+func TestRunErasesExpiredEntries(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.freeze(1, time.Minute)
+		for _, n := range numbered("", 10) {
+			f.add(time.Minute, "gone"+n)
+			f.add(24*time.Hour, "kept"+n)
+		}
+		f.add(time.Minute, "gone")
+		f.runFor(time.Hour)
+
+		if text := f.stored(); strings.Contains(text, "gone") || strings.Contains(text, "frozen") {
+			f.t.Errorf("expired entries remain: %s", text)
+		}
+		expect.Equal(f.t, "keys", f.keys(), numbered("kept", 10))
+		expect.Equal(f.t, "first segment", f.read().segment.First, 1)
+		expect.Equal(f.t, "entries in memory", f.memory.len(), 10)
+	})
+}
+
+func TestUnreadableLogIsReplaced(t *testing.T) {
+	remove := func(name string) func(*fixture) {
+		return func(f *fixture) {
+			_, err := f.vault.Delete(f.t.Context(), path+"/"+name)
+			f.must(err)
+		}
+	}
+	keys := numbered("a", 11) // eight in the first bucket, two in the second, and one in the head
+	for name, c := range map[string]struct {
+		damage func(*fixture)
+		want   []string
+	}{
+		"garbled head":    {func(f *fixture) { f.overwrite("head", "{") }, nil},
+		"deleted head":    {remove("head"), nil},
+		"garbled segment": {func(f *fixture) { f.overwrite("0", "[]") }, keys[8:]},
+		"deleted segment": {remove("0"), keys[8:]},
+		"outdated bucket": {func(f *fixture) {
+			f.overwrite("0", `{"v":1,"log":"`+f.Head().segment.Log+`","writes":[{"at":1,"entries":["token 0 9999999999 a000"]}]}`)
+		}, slices.Concat(keys[:1], keys[8:])},
+		"deleted next slot": {func(f *fixture) {
+			f.overwrite("2", "old")
+			remove("2")(f)
+		}, keys},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.add(time.Hour, keys...)
+				f.must(f.Check(f.t.Context()))
+				c.damage(f)
+				f.wantError(f.Check(f.t.Context()), ErrUnreadable)
+
+				f.must(f.Replace(f.t.Context()))
+				f.must(f.Check(f.t.Context()))
+				f.add(time.Hour, numbered("x", 10)...)
+				expect.Equal(f.t, "keys", f.keys(), slices.Concat(c.want, numbered("x", 10)))
 			})
 		})
 	}

@@ -2,6 +2,7 @@ package revocationlog
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,32 +24,32 @@ func (f *fixture) before(match func(op, path string) bool, fn func()) {
 	})
 }
 
-func TestHeadThatGainsRoomAfterItWasCopiedLosesNothing(t *testing.T) {
-	run(t, func(f *fixture) {
-		larger := func(c *Config) { c.SegmentSize = 3 }
-		f.Log = f.open(larger)
-		_, err := f.Append(f.t.Context(), Change{Entries: append(change(time.Second, "brief").Entries, change(time.Hour, "a").Entries...)})
-		f.must(err)
-		f.before(func(op, path string) bool { return op == "write" && strings.HasSuffix(path, "/head") }, func() {
-			time.Sleep(3 * time.Second)
-			_, err := f.open(larger).Append(f.t.Context(), change(time.Hour, "b"))
-			f.must(err)
+func TestMergeWhoseHeadComesSecondLosesNothing(t *testing.T) {
+	for name, earlier := range map[string]int{"into a new bucket": 1, "into a listed bucket": 3} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.add(time.Hour, numbered("a", earlier)...)
+				f.before(func(op, path string) bool { return op == "write" && strings.HasSuffix(path, "/head") }, func() {
+					_, err := f.open().Append(f.t.Context(), change(time.Hour, "b"))
+					f.must(err)
+				})
+
+				f.add(time.Hour, "c")
+
+				expect.Equal(f.t, "keys", slices.Compact(f.keys()), append(numbered("a", earlier), "b", "c"))
+			})
 		})
-
-		f.add(time.Hour, "c")
-
-		expect.Equal(f.t, "keys", f.keysAfter(Position{}), []string{"a", "b", "c"})
-	})
+	}
 }
 
-func TestReplaceKeepsSegmentThatIsSealedMeanwhile(t *testing.T) {
+func TestReplaceKeepsBucketThatIsAddedMeanwhile(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.add(time.Hour, "a")
 		f.before(func(_, path string) bool { return strings.Contains(path, "/metadata/") }, func() { f.add(time.Hour, "b") })
 
 		f.must(f.open().Replace(f.t.Context()))
 
-		expect.Equal(f.t, "keys", f.keysAfter(Position{}), []string{"a", "b"})
+		expect.Equal(f.t, "keys", f.keys(), []string{"a", "b"})
 	})
 }
 

@@ -102,6 +102,22 @@ func TestSlowVault(t *testing.T) {
 	}
 }
 
+func TestWriteToStorageOutlastsTheTimeout(t *testing.T) {
+	const timeout = 500 * time.Millisecond
+	address := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-time.After(2 * timeout):
+			w.WriteHeader(http.StatusNoContent)
+		case <-r.Context().Done():
+		}
+	})
+	c := dial(t, address, func(c *vaultapi.Config) { c.Timeout = timeout })
+
+	if _, err := c.Write(vaultapi.WithStorageTimeout(t.Context()), "kv/data/a", nil, nil); err != nil {
+		t.Error(err)
+	}
+}
+
 // readHookTransport is a RoundTripper that calls a hook after the first read of a response
 // body.
 type readHookTransport struct {

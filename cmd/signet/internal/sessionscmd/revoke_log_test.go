@@ -31,17 +31,14 @@ func readLog(t *testing.T, vault *vaulttest.Fake) (*revocationlog.Log, *revocati
 }
 
 // logged returns the number of entries in the revocation log.
-func (f *sessionsFixture) logged() (n int) {
+func (f *sessionsFixture) logged() int {
 	f.t.Helper()
-	log, head := readLog(f.t, f.vault)
-	err := log.Replay(f.t.Context(), head, revocationlog.Position{}, func(entries []revocationlog.Entry) error {
-		n += len(entries)
-		return nil
-	})
-	if err != nil {
-		f.t.Fatal(err)
+	log, _ := readLog(f.t, f.vault)
+	entries, more, err := log.NewReader().Next(f.t.Context())
+	if err != nil || more {
+		f.t.Fatalf("got error %v and more = %t, want one segment", err, more)
 	}
-	return n
+	return len(entries)
 }
 
 func TestRevokeTakesEffectButFailsWithoutVault(t *testing.T) {
@@ -58,6 +55,21 @@ func TestRevokeTakesEffectButFailsWithoutVault(t *testing.T) {
 	f.vault.Seal(false)
 	f.sessions(clitest.ExitOK, args...)
 	expect.Equal(t, "entries in the log", f.logged(), 2)
+}
+
+func TestRevokeTakesEffectButFailsWithoutRedis(t *testing.T) {
+	f := newSessionsFixture(t)
+	_, sid := f.login("user:alice", "login", "")
+	f.redis.Close()
+
+	for i, flag := range []string{"--sid=" + sid, "--subject=user:alice", "--client=login"} {
+		_, stderr := f.sessions(clitest.ExitFailed, "revoke", "--yes", flag)
+		clitest.WantContains(t, stderr, "takes effect within 10s", "run the command again once Redis")
+		expect.Equal(t, "entries in the log after "+flag, f.logged(), i+1)
+	}
+
+	f.sessions(clitest.ExitFailed, "revoke", "--dry-run", "--subject=user:bob")
+	expect.Equal(t, "entries in the log at the end", f.logged(), 3)
 }
 
 func TestRevokeChoosesItsVaultLogin(t *testing.T) {

@@ -1,0 +1,135 @@
+package refresh_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"signet/refresh"
+	"signet/testutil"
+	"signet/testutil/expect"
+	"signet/vaultkeys/revocationlog"
+)
+
+// A command's checks use only Redis, so they show what a replica has copied.
+
+func TestRedisIsRepaired(t *testing.T) {
+	t.Parallel()
+	for name, trouble := range map[string]func(w *world, p *process) *process{
+		"after a start": func(w *world, _ *process) *process { return w.start() },
+		"after a change": func(w *world, p *process) *process {
+			w.shards[0].with(func() { w.shards[0].runID++ }) // which breaks no connection
+			return p
+		},
+		"after a failure": func(w *world, p *process) *process {
+			w.shards[0].setDown(true)
+			_ = p.guard.Sync(w.t.Context())
+			w.shards[0].setDown(false)
+			return p
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t, 1)
+			p := w.startSynced()
+			var users []*user
+			for range revocations {
+				users = append(users, w.mustLogIn(p))
+			}
+			restore := w.shards[0].backUp()
+			for i, r := range revocations {
+				w.must(r.revoke(t.Context(), p, users[i]))
+			}
+			w.must(p.repair(t.Context()))
+			restore()
+
+			p = trouble(w, p)
+			w.must(p.repair(t.Context()))
+
+			for i, r := range revocations {
+				w.wantAccess(w.startCommand(), users[i], everything&^r.ends)
+			}
+			if restored := testutil.MetricSum(t, p.metrics, "signet_revocations_restored_total"); restored < float64(len(revocations)) {
+				t.Errorf("got %v restored revocations, want at least %d", restored, len(revocations))
+			}
+		})
+	}
+}
+
+func TestCopyTakesOneSegmentAtATimeAndOutlastsFailures(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p, s := w.startSynced(), w.shards[0]
+	restore := s.backUp()
+	const logouts = 40 // three buckets
+	w.logOut(p, logouts)
+	restore()
+	p = w.start()
+	restored := func() float64 { return testutil.MetricSum(t, p.metrics, "signet_revocations_restored_total") }
+
+	for step := range 3 {
+		expect.Equal(t, fmt.Sprint("all are restored before step ", step), restored() == logouts, false)
+		s.with(func() { s.readOnly = true })
+		_ = p.guard.Sync(t.Context())
+		s.with(func() { s.readOnly, s.down = false, true })
+		_ = p.guard.Sync(t.Context())
+		s.setDown(false)
+		w.must(p.guard.Sync(t.Context()))
+	}
+
+	expect.Equal(t, "restored", restored(), logouts)
+	expect.Equal(t, "another copy is due", p.guard.Status().Copying, true)
+}
+
+// Another site, or a command that cannot reach this Redis, has made the revocation.
+func TestNewEntriesAreCopied(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.startSynced()
+	u := w.mustLogIn(p)
+	restore := w.shards[0].backUp()
+	w.must(named("subject").revoke(t.Context(), w.startCommand(), u))
+	restore()
+
+	w.must(errors.Join(p.poll(t.Context()), p.guard.Sync(t.Context())))
+	w.wantAccess(w.startCommand(), u, 0)
+}
+
+func TestEntryCannotWriteToAnotherKindOfKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.start()
+	_, err := p.log.Append(t.Context(), revocationlog.Change{Entries: []revocationlog.Entry{
+		{Kind: "token", Key: "keeper", TTL: time.Hour},
+		{Kind: "token", Key: "jti:log:{1}", TTL: time.Hour},
+		{Kind: "unknown", Key: "jti:a", TTL: time.Hour},
+	}})
+	w.must(err)
+	w.must(p.repair(t.Context()))
+
+	expect.Equal(t, "keys", len(w.shards[0].Keys()), 0)
+	expect.Equal(t, "alarm", p.log.Status().DiscardedAt.IsZero(), false)
+}
+
+// A session that 0.21.0 started does not name its login, so only the index leads to it.
+func TestCopiedLogoutRevokesEarlierSessionsInItsIndex(t *testing.T) {
+	t.Parallel()
+	for began, want := range map[time.Duration]bool{0: true, time.Minute: false} {
+		w := newWorld(t, 1)
+		p, s := w.startSynced(), w.shards[0]
+		login := refresh.Login{SessionNames: []string{"\x00login"}, SignedAt: time.Now()}
+		s.SetTime(login.SignedAt.Add(began))
+		token, started, err := p.Create(t.Context(), refresh.NewFamily(), refresh.Session{ClientID: "portal", Subject: "user:alice"})
+		w.must(err)
+		_, err = p.AddLogin(t.Context(), &started, login)
+		w.must(err)
+
+		s.setDown(true)
+		_, _ = p.RevokeLogin(t.Context(), refresh.Logout{Name: login.SessionNames[0], Until: login.SignedAt}) // it reaches only the log
+		s.setDown(false)
+
+		_, err = w.startSynced().Inspect(t.Context(), token, "portal")
+		expect.Equal(t, "revoked if it began after "+began.String(), errors.Is(err, refresh.ErrInvalid), want)
+	}
+}
