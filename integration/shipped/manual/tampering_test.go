@@ -18,25 +18,33 @@ import (
 func TestTamperingRunbookRestoresDeletedRevocations(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
-	harness.NeedProgram(t, "redis-tools", "redis-cli")
 	in := newIncident(t, false)
+	section := in.page.Section(t, "Tampered Redis data")
 	redis, token := in.Redis.Client, in.host.ClientCredentials(t, in.Demo)
-	position := func() string {
-		keys := redis.Keys(t.Context(), "signet:jti:log:*").Val()
-		return fmt.Sprint(redis.MGet(t.Context(), keys...).Val())
-	}
-	harness.Eventually(t, time.Minute, "Redis is trusted", func() bool { return in.host.Metric(t, "signet_redis_untrusted_servers", "") == 0 })
-	before := position()
+	key := fmt.Sprint("signet:jti:", harness.Claims(t, token)["jti"])
 	in.host.Post(t, "/oauth2/revoke", in.Demo, url.Values{"token": {token}}).Want(t, http.StatusOK)
-	harness.Eventually(t, time.Minute, "the position passes the revocation", func() bool { return position() != before })
-	if err := redis.Del(t.Context(), fmt.Sprint("signet:jti:", harness.Claims(t, token)["jti"])).Err(); err != nil {
+
+	// Let the replica copy the new entry first, or that copy could repair the tampering.
+	in.restartAndAwaitCopy(t, section)
+	if err := redis.Del(t.Context(), key).Err(); err != nil {
 		t.Fatal(err)
 	}
-	expect.Equal(t, "active after the tampering", in.host.Active(t, in.Demo, token), true)
+	expect.Equal(t, "active after the tampering", in.host.Active(t, in.Demo, token), false)
 
-	in.term.run(t, in.page.Section(t, "Tampered Redis data").BlockWith(t, "UNLINK", "redis-cli", "redis-cli -u redis://"+in.Redis.Addr))
+	in.restartAndAwaitCopy(t, section)
 
-	harness.Eventually(t, time.Minute, "the token is revoked again", func() bool { return !in.host.Active(t, in.Demo, token) })
+	expect.Equal(t, "revocations in Redis", redis.Exists(t.Context(), key).Val(), 1)
+}
+
+// restartAndAwaitCopy restarts the first replica, and waits for the log message that a procedure names.
+func (in *incident) restartAndAwaitCopy(t *testing.T, procedure doctest.Page) {
+	t.Helper()
+	message := procedure.Inline(t, "^copied ")[0]
+	in.Restart(t, in.host)
+	harness.Eventually(t, time.Minute, "the replica logs "+message, func() bool {
+		log := in.host.Log()
+		return strings.LastIndex(log, message) > strings.LastIndex(log, `"msg":"reading the revocation log"`)
+	})
 }
 
 func TestTamperingRunbookReplacesFalseRevocationTimes(t *testing.T) {
