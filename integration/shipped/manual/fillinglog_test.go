@@ -68,7 +68,12 @@ func TestMovingLogKeepsRevocationsThatRedisHadLost(t *testing.T) {
 		},
 		func(doctest.Page) { in.Restart(t, in.host) },
 		skip, // the backup
-		skip, // removal_test.go covers the deletion
+		func(doctest.Page) {
+			logOut().Want(t, http.StatusOK)
+			deletion := doctest.Read(t, "docs/operate/removal.md").Section(t, "Delete only a revocation log").Commands(t)
+			left := in.term.run(t, "MOUNT=signet-revocations DIRECTORY=log\n"+deletion+"\nvault list -format=json signet-revocations/metadata")
+			expect.Equal(t, "directories that are left", strings.TrimSpace(left[strings.LastIndex(left, "["):]), `["moved/"]`)
+		},
 	)
 
 	logOut().Want(t, http.StatusOK)

@@ -74,6 +74,24 @@ func TestTamperingRunbookReplacesFalseRevocationTimes(t *testing.T) {
 	in.host.Refresh(t, in.loginService, earlier).Want(t, http.StatusBadRequest)
 }
 
+func TestTamperingRunbookEndsFalseTimeForWholeDeployment(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Process)
+	harness.NeedProgram(t, "redis-tools", "redis-cli")
+	in := newIncident(t, false)
+	forged := fmt.Sprintf(`{"lost":%d}`, time.Now().Add(50*time.Minute).UnixMilli())
+	if err := in.Redis.Client.Set(t.Context(), "signet:jti:log:{0}", forged, 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	newTokenIsActive := func() bool { return in.host.Active(t, in.Demo, in.host.ClientCredentials(t, in.Demo)) }
+	harness.Eventually(t, time.Minute, "new tokens are rejected", func() bool { return !newTokenIsActive() })
+
+	in.term.run(t, in.page.Section(t, "Tampered Redis data").BlockWith(t, "UNLINK", "redis-cli", "redis-cli -u redis://"+in.Redis.Addr))
+	in.Restart(t, in.host)
+
+	expect.Equal(t, "a new token is active", newTokenIsActive(), true)
+}
+
 // A rotation alone would restore signing, but leave the condition of SignetKeyOutOfOrder.
 func TestTamperingRunbookEndsFalseKeyRevocation(t *testing.T) {
 	t.Parallel()
