@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
 	"signet/testutil"
@@ -31,6 +32,30 @@ func TestDeadShardStopsOnlyTheRefreshesThatNeedIt(t *testing.T) {
 		accepted, _ := u.ask(t.Context(), p)
 		expect.Equal(t, u.owner.Subject+"'s access tokens pass", accepted&accessTokens == accessTokens, !slices.Contains(revoked, u))
 	}
+}
+
+func TestFrozenShardDoesNotUseUpTheOthersTime(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 2)
+	thaw := make(chan struct{})
+	defer close(thaw)
+	w.shards[0].Server().SetPreHook(func(*server.Peer, string, ...string) bool { <-thaw; return false })
+	p := w.startWith(redis.NewClusterClient(&redis.ClusterOptions{
+		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+			return []redis.ClusterSlot{
+				{End: 8191, Nodes: []redis.ClusterNode{{Addr: w.shards[0].Addr()}}},
+				{Start: 8192, End: 16383, Nodes: []redis.ClusterNode{{Addr: w.shards[1].Addr()}}},
+			}, nil
+		},
+		ReadTimeout:           100 * time.Millisecond,
+		MaxRedirects:          1000, // so that only a deadline ends a request to the frozen shard
+		ContextTimeoutEnabled: true,
+		Protocol:              2,
+	}), false)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	w.must(p.guard.Await(ctx))
 }
 
 // The client already has a connection to the replica, from which it reads the slot map.

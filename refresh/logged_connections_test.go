@@ -62,21 +62,23 @@ func TestChangedRedisWaitsForOneReadAndNoWrite(t *testing.T) {
 	}
 }
 
-// A proxy presents one of its shards after another.
-func TestKnownServerNeedsNoRead(t *testing.T) {
+// A proxy presents one of its shards after another, or a migration is taken back.
+func TestKnownServerIsRepairedButNeedsNoRead(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
 	p, s := w.startSynced(), w.shards[0]
 	s.restart()
 	u := w.mustLogIn(p)
+	w.must(p.repair(t.Context()))
 
 	w.vault.Seal(true)
 	s.with(func() { s.runID -= 2 })
 	s.restart()
 	w.wantAccess(p, u, everything)
+	expect.Equal(t, "a copy is due", p.guard.Status().Copying, true)
 }
 
-func TestServerWithoutIdentityMayBeNewAtEachConnection(t *testing.T) {
+func TestNewConnectionToServerWithoutIdentityWaitsForNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
 	s := w.shards[0]
@@ -88,9 +90,10 @@ func TestServerWithoutIdentityMayBeNewAtEachConnection(t *testing.T) {
 
 	restore()
 	s.restart()
-	w.wantAccess(second, u, sessionlessToken)
-
-	w.vault.Seal(true)
-	s.restart()
+	reads := w.vault.Calls("read", logPath+"/head")
 	w.wantAccess(second, other, everything)
+	expect.Equal(t, "reads", w.vault.Calls("read", logPath+"/head"), reads)
+
+	w.must(second.poll(t.Context()))
+	w.wantAccess(second, u, sessionlessToken)
 }

@@ -12,6 +12,7 @@ import (
 
 	"signet/refresh"
 	"signet/testutil/expect"
+	"signet/vaultkeys/vaulttest"
 )
 
 // cursorKey is the cursor of a server that is not part of a cluster.
@@ -93,6 +94,7 @@ func TestWhatCursorOfPreviousReleaseEnforcesStaysEnforced(t *testing.T) {
 				p := w.start()
 				w.wantAccess(p, u, c.want)
 				w.must(p.repair(t.Context()))
+				w.vault.RestoreSecrets(vaulttest.Secrets{}) // as after a move
 				w.wantAccess(w.start(), u, c.want)
 				w.must(w.mustLogIn(p).refresh(t.Context(), p))
 			})

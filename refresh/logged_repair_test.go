@@ -3,6 +3,8 @@ package refresh_test
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -70,9 +72,7 @@ func TestCopyTakesOneSegmentAtATimeAndOutlastsFailures(t *testing.T) {
 
 	for step := range 3 {
 		expect.Equal(t, fmt.Sprint("all are restored before step ", step), restored() == logouts, false)
-		s.with(func() { s.readOnly = true })
-		_ = p.guard.Sync(t.Context())
-		s.with(func() { s.readOnly, s.down = false, true })
+		s.setDown(true)
 		_ = p.guard.Sync(t.Context())
 		s.setDown(false)
 		w.must(p.guard.Sync(t.Context()))
@@ -80,6 +80,87 @@ func TestCopyTakesOneSegmentAtATimeAndOutlastsFailures(t *testing.T) {
 
 	expect.Equal(t, "restored", restored(), logouts)
 	expect.Equal(t, "another copy is due", p.guard.Status().Copying, true)
+}
+
+func TestDeadShardDoesNotHoldUpTheCopy(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 2)
+	p, dead, live := w.startSynced(), w.shards[0], w.shards[1]
+	w.logOut(p, 40)
+	times := func(s *shard) []string {
+		return slices.DeleteFunc(s.Keys(), func(key string) bool { return !strings.HasPrefix(key, "signet:nu:") })
+	}
+	wantDead, wantLive := times(dead), times(live)
+	dead.FlushAll()
+	live.FlushAll()
+
+	dead.setDown(true)
+	p = w.start()
+	for range 3 { // one for each bucket
+		_ = p.guard.Sync(t.Context())
+	}
+	expect.Equal(t, "times on the live shard", times(live), wantLive)
+
+	dead.setDown(false)
+	w.must(p.repair(t.Context()))
+	expect.Equal(t, "times on the other shard", times(dead), wantDead)
+}
+
+func TestEntryThatRedisHasRejectedIsCopiedLater(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p, s := w.startSynced(), w.shards[0]
+	u := w.mustLogIn(p)
+	s.with(func() { s.rejectsWrites = true })
+	_ = named("subject").revoke(t.Context(), p, u)
+	_ = p.guard.Sync(t.Context())
+
+	s.with(func() { s.rejectsWrites = false })
+	w.must(p.repair(t.Context()))
+	w.wantAccess(w.startCommand(), u, 0)
+}
+
+func TestEntryThatIsAboutToExpireIsNotCopied(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.start()
+	_, err := p.log.Append(t.Context(), revocationlog.Change{Entries: []revocationlog.Entry{{Kind: "token", Key: "jti:a", TTL: time.Second}}})
+	w.must(err)
+	w.must(p.repair(t.Context()))
+	expect.Equal(t, "keys", len(w.shards[0].Keys()), 0)
+}
+
+// The index and the session are on different shards, and either may be down.
+func TestLogoutReachesSessionsWithoutReferenceAlthoughAShardIsDown(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 3)
+	p := w.startSynced()
+	logouts := map[string]refresh.Logout{} // by refresh token
+	for i := range 30 {
+		login := refresh.Login{Names: []string{fmt.Sprint("\x00login", i)}, SignedAt: time.Now()}
+		token, started, err := p.Create(t.Context(), refresh.NewFamily(), refresh.Session{ClientID: "portal", Subject: "user:alice"})
+		w.must(err)
+		_, err = p.AddLogin(t.Context(), &started, login)
+		w.must(err)
+		logouts[token] = refresh.Logout{Name: login.Names[0], Until: login.SignedAt}
+	}
+
+	w.shards[0].setDown(true)
+	for _, logout := range logouts {
+		_, _ = p.RevokeLogin(t.Context(), logout)
+	}
+	w.shards[0].setDown(false)
+	w.shards[1].setDown(true)
+	for range 5 {
+		_ = p.guard.Sync(t.Context())
+	}
+	w.shards[1].setDown(false)
+	w.must(p.repair(t.Context()))
+
+	for token := range logouts {
+		_, err := p.Inspect(t.Context(), token, "portal")
+		w.wantError(err, refresh.ErrInvalid)
+	}
 }
 
 // Another site, or a command that cannot reach this Redis, has made the revocation.

@@ -29,38 +29,39 @@ const cursorPrefix = "jti:log:"
 
 // readCursor makes the times of a cursor take effect.
 func (g *Guard) readCursor(ctx context.Context, _ redis.Cmdable, key string) error {
-	_, _, err := g.loadCursor(ctx, key)
+	_, stored, err := g.loadCursor(ctx, key)
+	g.enforce(ctx, stored)
 	return err
 }
 
-// loadCursor is like readCursor, but also returns the stored text and its cursor, which is zero if
-// the text is missing or malformed.
-func (g *Guard) loadCursor(ctx context.Context, key string) (text string, stored cursor, err error) {
+// loadCursor returns the stored text and its cursor, which is zero if the text is missing or malformed.
+func (g *Guard) loadCursor(ctx context.Context, key string) (text string, c cursor, err error) {
 	text, err = g.client.Get(ctx, key).Result() // unlike a primary's own client, it follows a slot that moves
 	if err != nil && !errors.Is(err, redis.Nil) && !redis.HasErrorPrefix(err, "WRONGTYPE") {
 		return "", cursor{}, err
 	}
-	if json.Unmarshal([]byte(text), &stored) != nil {
-		stored = cursor{}
+	if json.Unmarshal([]byte(text), &c) != nil {
+		return text, cursor{}, nil
 	}
-
-	c := g.withoutFutureTimes(stored)
-	raise(&g.lost, c.Lost)
-	if lost := g.cfg.Log.Lost(c.Position); lost != 0 && c.Position.Log != "" {
-		raise(&g.lost, lost+g.cfg.ClockSkew.Milliseconds())
-	}
-	g.raiseLogoutAll(max(c.LogoutAll, g.cfg.Log.LogoutAll()))
-	return text, stored, nil
+	return text, c, nil
 }
 
-// withoutFutureTimes discards the times that would block logins.
-func (g *Guard) withoutFutureTimes(c cursor) cursor {
+// enforce makes the times of a cursor take effect, and returns the cursor that Redis should have.
+func (g *Guard) enforce(ctx context.Context, c cursor) cursor {
 	latestValid := g.cfg.Log.Now().Add(revocationlog.MaxTimeAhead + g.cfg.ClockSkew).UnixMilli()
 	for _, at := range []*int64{&c.Lost, &c.LogoutAll} {
-		if *at > latestValid {
+		if *at > latestValid { // it would block logins, or later end those made meanwhile
 			*at = 0
+			g.cfg.Log.ReportDiscarded(ctx, 1)
 		}
 	}
+	if lost := g.cfg.Log.Lost(c.Position); lost != 0 && c.Position.Log != "" {
+		c.Lost = max(c.Lost, lost+g.cfg.ClockSkew.Milliseconds())
+	}
+	c.LogoutAll = max(c.LogoutAll, g.LogoutAll())
+
+	raise(&g.lost, c.Lost)
+	g.raiseLogoutAll(c.LogoutAll)
 	return c
 }
 
@@ -81,8 +82,7 @@ return 1`)
 
 var errCursorNotWritten = errors.New("the cursor was not written")
 
-// updateCursor is like readCursor, but also gives the cursor the last logout of all users. It removes
-// a future time, which would become valid and end the logins made meanwhile.
+// updateCursor is like readCursor, but also stores the times that apply.
 func (g *Guard) updateCursor(ctx context.Context, _ redis.Cmdable, key string) error {
 	const attempts = 5 // other replicas write it too
 	for range attempts {
@@ -90,11 +90,8 @@ func (g *Guard) updateCursor(ctx context.Context, _ redis.Cmdable, key string) e
 		if err != nil {
 			return err
 		}
-		next := g.withoutFutureTimes(stored)
-		if next != stored {
-			g.cfg.Log.ReportDiscarded(ctx, 1)
-		}
-		if next.LogoutAll = g.LogoutAll(); next == stored {
+		next := g.enforce(ctx, stored)
+		if next == stored {
 			return nil
 		}
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"signet/internal/wait"
 	"signet/vaultkeys/revocationlog"
@@ -17,70 +18,72 @@ type repair struct {
 	copying atomic.Bool // the reader's first pass is in progress
 
 	// Guard.syncing guards the remaining fields.
-	reader   *revocationlog.Reader
-	batch    []Entry // what Redis has not accepted yet
-	more     bool    // the reader's pass continues after the batch
-	restored int     // how many entries Redis has lacked since that was last logged
-	outage   wait.Outage
+	reader     *revocationlog.Reader
+	failure    error   // why Redis has not accepted an entry of this pass
+	restored   int     // how many entries of this pass Redis has lacked
+	incomplete []Entry // those that still need RevocationKind.Complete
+	outage     wait.Outage
 }
 
-// copyNext copies the next segment. A copy of the whole log ends before another begins, because a
-// Redis that fails often would otherwise never receive the last segments.
+// copyNext copies the next segment. A copy of the whole log ends before another begins, and continues
+// after a failure, so that neither a Redis that fails often nor a dead shard holds up the rest.
 func (g *Guard) copyNext(ctx context.Context) error {
 	r := &g.repair
 	if !r.copying.Load() && r.due.Load() {
 		r.copying.Store(true)
 		r.due.Store(false)
-		r.reader, r.batch = g.cfg.Log.NewReader(), nil
-		g.cfg.Logger.InfoContext(ctx, "copying the revocation log into Redis")
+		r.reader = g.cfg.Log.NewReader()
+		if r.failure == nil { // otherwise, it has been logged
+			g.cfg.Logger.InfoContext(ctx, "copying the revocation log into Redis")
+		}
+		r.failure = nil
 	}
 
-	err := g.copyBatch(ctx)
-	r.outage.LogChange(ctx, g.cfg.Logger, err)
-	if err != nil || r.more {
+	entries, more, err := r.reader.Next(ctx)
+	if err != nil {
+		r.outage.LogChange(ctx, g.cfg.Logger, err)
+		return err
+	}
+	if err = g.restore(ctx, g.applicable(ctx, entries)); err != nil {
+		r.failure = err
+		r.due.Store(true)
+	}
+	if more {
 		return err
 	}
 
-	switch {
-	case r.copying.Swap(false):
+	r.outage.LogChange(ctx, g.cfg.Logger, r.failure)
+	if r.copying.Swap(false) && r.failure == nil {
 		g.cfg.Logger.InfoContext(ctx, "copied the revocation log into Redis", "restored", r.restored)
-	case r.restored > 0:
+	} else if r.restored > 0 {
 		g.cfg.Logger.InfoContext(ctx, "copied revocations that Redis lacked from the log in Vault", "restored", r.restored)
 	}
 	r.restored = 0
-	return nil
+	return err
 }
 
-// copyBatch applies a segment's entries, and keeps those that fail for the next call.
-func (g *Guard) copyBatch(ctx context.Context) (err error) {
+// restore applies entries, and completes those that Redis lacked.
+func (g *Guard) restore(ctx context.Context, entries []Entry) (firstErr error) {
 	r := &g.repair
-	if len(r.batch) == 0 {
-		var logged []Entry
-		if logged, r.more, err = r.reader.Next(ctx); err != nil {
+	for i, cmd := range g.apply(ctx, entries) {
+		lacked, err := cmd.Bool()
+		firstErr = cmp.Or(firstErr, err)
+		if e := entries[i]; lacked {
+			r.restored++
+			g.restored.WithLabelValues(e.Kind).Inc()
+			if g.kinds[e.Kind].Complete != nil {
+				r.incomplete = append(r.incomplete, e)
+			}
+		}
+	}
+
+	for ; len(r.incomplete) > 0; r.incomplete = r.incomplete[1:] {
+		e := r.incomplete[0]
+		if err := g.kinds[e.Kind].Complete(ctx, e); err != nil {
 			return err
 		}
-		r.batch = g.applicable(ctx, logged)
 	}
-
-	var failed []Entry
-	for i, cmd := range g.apply(ctx, r.batch) {
-		e := r.batch[i]
-		lacked, applyErr := cmd.Bool()
-		if applyErr != nil {
-			failed, err = append(failed, e), cmp.Or(err, applyErr)
-		}
-		if !lacked {
-			continue
-		}
-
-		r.restored++
-		g.restored.WithLabelValues(e.Kind).Inc()
-		if complete := g.kinds[e.Kind].Complete; complete != nil {
-			err = cmp.Or(err, complete(ctx, e))
-		}
-	}
-	r.batch = failed
-	return err
+	return firstErr
 }
 
 // applicable returns the log's entries with the deployment's prefix. It discards one that would write
@@ -92,8 +95,11 @@ func (g *Guard) applicable(ctx context.Context, logged []Entry) (entries []Entry
 			g.cfg.Log.ReportDiscarded(ctx, 1)
 			continue
 		}
-		e.Key = g.prefix + e.Key
-		entries = append(entries, e)
+		// An entry outlasts its key by a moment. It was not lost, and a Redis replica would reject it.
+		if e.TTL > 3*time.Second+g.cfg.ClockSkew {
+			e.Key = g.prefix + e.Key
+			entries = append(entries, e)
+		}
 	}
 	return entries
 }

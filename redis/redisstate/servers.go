@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
@@ -32,38 +33,40 @@ func (g *Guard) identifyConnections(client *redis.Client) {
 
 	client.Options().OnConnect = func(ctx context.Context, conn *redis.Conn) error {
 		info, err := redisconn.ReadServerInfo(ctx, conn)
-		switch {
-		case err != nil:
+		if err != nil || (info.IsReplica && g.isCluster()) { // probe meets such a node once it is promoted
 			return err
-		case info.Identity == "":
-			g.doubt(&g.wanted)
-		case info.IsReplica && g.isCluster(): // it serves only the slot map; probe meets it once it is promoted
-		default:
-			previous := last.Swap(info.Identity)
-			if g.meet(info.Identity) && previous != nil {
-				retire() // a load balancer leaves them with the former server
-			}
+		}
+
+		previous := last.Swap(info.Identity)
+		switch met := g.meet(info.Identity); {
+		case previous == nil:
+		case met:
+			retire() // a load balancer leaves them with the former server
+		case previous != info.Identity:
+			g.doubt()
+		case info.Identity == "": // usually the pool has only grown
+			g.cfg.Log.Hurry()
 		}
 		return nil
 	}
 }
 
 // meet makes checks await a sync if the server is new, and reports whether it is. A known server is
-// no reason, because a proxy may present each of its shards in turn.
+// no reason to wait, because a proxy may present each of its shards in turn.
 func (g *Guard) meet(identity string) bool {
 	if _, known := g.servers.Load(identity); known {
 		return false
 	}
-	g.doubt(&g.needed)
-	g.servers.Store(identity, nil) // last, or another connection could overtake the doubt
+	raise(&g.needed, g.cfg.Log.NextSync())
+	g.doubt()
+	g.servers.Store(identity, nil) // last, or another connection could overtake the sync
 	return true
 }
 
-// doubt notes that Redis may lack revocations, and sets number to that of the next sync.
-func (g *Guard) doubt(number *atomic.Int64) {
-	raise(number, g.cfg.Log.NextSync())
+// doubt reacts to a Redis that may lack revocations, without making a check wait.
+func (g *Guard) doubt() {
 	g.repair.due.Store(true)
-	g.cfg.Log.Hurry() // a lagging standby may serve that sync
+	g.cfg.Log.Hurry() // which also overcomes a lagging standby
 }
 
 // probe notices a server that has changed without breaking a connection, and updates its cursor.
@@ -72,9 +75,7 @@ func (g *Guard) probe(ctx context.Context, primary redis.Cmdable, key string) er
 	if err != nil {
 		return err
 	}
-	if info.Identity != "" {
-		g.meet(info.Identity)
-	}
+	g.meet(info.Identity)
 
 	err = g.updateCursor(ctx, primary, key)
 	if errors.Is(err, errCursorNotWritten) { // it responds, so checks can use it
@@ -83,9 +84,9 @@ func (g *Guard) probe(ctx context.Context, primary redis.Cmdable, key string) er
 	return err
 }
 
-// eachPrimary calls fn with each primary and the key of its cursor, and continues after an error.
-// That key is the first of a fixed series that the primary serves.
-func (g *Guard) eachPrimary(ctx context.Context, fn func(ctx context.Context, primary redis.Cmdable, key string) error) (errs error) {
+// eachPrimary calls fn with each primary and the key of its cursor, concurrently. That key
+// is the first of a fixed series that the primary serves.
+func (g *Guard) eachPrimary(ctx context.Context, fn func(ctx context.Context, primary redis.Cmdable, key string) error) error {
 	key := func(i int) string { return g.prefix + cursorPrefix + "{" + strconv.Itoa(i) + "}" }
 	cluster, ok := g.client.(*redis.ClusterClient)
 	if !ok {
@@ -94,15 +95,19 @@ func (g *Guard) eachPrimary(ctx context.Context, fn func(ctx context.Context, pr
 
 	const keys = 1024 // they all but certainly reach a primary that has a hundredth of the slots
 	seen := map[*redis.Client]bool{}
+	errs := make([]error, keys)
+	var wg sync.WaitGroup
 	for i := range keys {
 		primary, err := cluster.MasterForKey(ctx, key(i))
 		if err != nil {
-			return errors.Join(errs, err)
+			errs[i] = err
+			break
 		}
 		if !seen[primary] {
 			seen[primary] = true
-			errs = errors.Join(errs, fn(ctx, primary, key(i)))
+			wg.Go(func() { errs[i] = fn(ctx, primary, key(i)) })
 		}
 	}
-	return errs
+	wg.Wait()
+	return errors.Join(errs...)
 }

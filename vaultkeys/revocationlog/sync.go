@@ -62,7 +62,7 @@ func (l *Log) sync() (*Head, error) {
 
 // readSegments adds the segments that have changed to memory. A failure keeps the progress.
 func (l *Log) readSegments(ctx context.Context, head *segment) error {
-	const concurrency, attempts = 8, 3
+	const concurrency = 8
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 
@@ -75,10 +75,7 @@ func (l *Log) readSegments(ctx context.Context, head *segment) error {
 		}
 		wg.Go(func() {
 			defer func() { <-turns }()
-			s, err := l.loadFull(ctx, head, number)
-			for attempt := 1; err != nil && attempt < attempts; attempt++ {
-				s, err = l.loadFull(ctx, head, number)
-			}
+			s, err := l.loadPatiently(ctx, head, number)
 			if err != nil {
 				fail(fmt.Errorf("reading the revocation log: %w", err))
 				return
@@ -92,6 +89,17 @@ func (l *Log) readSegments(ctx context.Context, head *segment) error {
 	}
 	wg.Wait()
 	return context.Cause(ctx)
+}
+
+// loadPatiently is like loadFull, but keeps trying for two seconds. A starting replica would take a
+// brief fault for an outage, and become ready without the log.
+func (l *Log) loadPatiently(ctx context.Context, head *segment, number int64) (*segment, error) {
+	for pause := l.cfg.WriteInterval; ; pause *= 4 {
+		s, err := l.loadFull(ctx, head, number)
+		if err == nil || pause > 16*l.cfg.WriteInterval || !wait.Sleep(ctx, pause) {
+			return s, err
+		}
+	}
 }
 
 // PollInterval is the longest time for which a replica that can read the log misses an entry.

@@ -52,7 +52,7 @@ func TestWriterKnowsWhatItHasMerged(t *testing.T) {
 func TestSyncRejectsBucketThatIsOlderThanTheHeadSays(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.add(time.Hour, "a", "b")
-		lagging := f.standby("0", 3)
+		lagging := f.standby("0", 4)
 		f.add(time.Hour, "c", "d")
 		other := f.open(func(c *Config) { c.Vault = lagging })
 
@@ -65,7 +65,7 @@ func TestSyncRejectsBucketThatIsOlderThanTheHeadSays(t *testing.T) {
 }
 
 func TestFailedReadIsRepeatedWithoutStartingOver(t *testing.T) {
-	for failures, wantSyncs := range map[int]int64{2: 1, 3: 2} {
+	for failures, wantSyncs := range map[int]int64{3: 1, 4: 2} {
 		run(t, func(f *fixture) {
 			f.freeze(5, time.Hour)
 			f.vault.Hook(func(context.Context, string, string) { time.Sleep(time.Millisecond) })

@@ -11,6 +11,7 @@ import (
 
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil/expect"
+	"signet/vaultkeys/vaultapi"
 )
 
 // startWithFaultyLog starts a replica whose writes to the revocation log receive the returned
@@ -55,4 +56,27 @@ func TestLogThatNeedsAnOperatorStallsRollout(t *testing.T) {
 	r.waitUntil("the replica is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
 	r.waitUntil("it has copied the log", func() bool { return strings.Contains(r.log.String(), "copied the revocation log into Redis") })
 	clitest.WantContains(t, r.log.String(), "reading the revocation log", "copying the revocation log into Redis")
+}
+
+// The outage hides a damaged part of the log at first.
+func TestReplicaThatHasNotReadTheLogDoesNotStayReady(t *testing.T) {
+	t.Parallel()
+	fake, vault := clitest.FakeTransit(t)
+	head := map[string]any{"data": map[string]string{"segment": `{"v":1,"log":"x","n":1,"writes":[{"tag":"t"}]}`}}
+	if _, err := fake.Write(t.Context(), "signet-revocations/data/log/head", head, nil); err != nil {
+		t.Fatal(err)
+	}
+	fake.Fail(func(_, path string) error {
+		if strings.HasSuffix(path, "/log/0") {
+			return vaultapi.ErrUnavailable
+		}
+		return nil
+	})
+	files, secret := replicaFiles(t, vault, miniredis.RunT(t).Addr(), "drain: 0s")
+	r := startServe(t, clitest.WriteConfig(t, files), secret)
+	r.waitListening()
+	r.waitUntil("the replica is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
+
+	fake.Fail(nil)
+	r.waitUntil("the probe names the remedy", func() bool { return strings.Contains(r.page("/readyz"), "vault kv undelete") })
 }
