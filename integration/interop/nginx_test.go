@@ -73,11 +73,15 @@ func TestNginxKeepsReplicasAfter503(t *testing.T) {
 	g := newNginxGateway(t, signet)
 	g.wantStatus(t, token, http.StatusAccepted)
 
-	// After a Redis outage, requests must succeed as soon as Signet has reconnected.
+	// A check needs Redis or Vault. After an outage of both, requests must succeed as soon as
+	// Signet has reconnected.
 	stack.RedisLink.Cut()
+	g.wantStatus(t, token, http.StatusAccepted)
+	stack.VaultLink.Cut()
 	failRepeatedly(t, g, token)
 	stack.RedisLink.Restore()
-	harness.Eventually(t, 30*time.Second, "Signet reconnects to Redis", func() bool {
+	stack.VaultLink.Restore()
+	harness.Eventually(t, 30*time.Second, "Signet reconnects", func() bool {
 		resp, err := signet.TryPost("/oauth2/introspect", stack.Demo, url.Values{"token": {token}})
 		return err == nil && resp.Status == http.StatusOK
 	})

@@ -65,7 +65,7 @@ func TestRevokeSessionWhenRedisIsFull(t *testing.T) {
 			return nil
 		},
 		"by login": func(session *refresh.Session, _ string) error {
-			_, err := store.RevokeLogin(ctx, "login "+session.SID, time.Now())
+			_, err := store.RevokeLogin(ctx, refresh.Logout{Name: "login " + session.SID, Until: time.Now()})
 			return err
 		},
 		"by subject":            revokeAll(refresh.Owner{Subject: subject}),

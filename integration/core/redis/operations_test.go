@@ -143,7 +143,7 @@ func runLoginOperations(ctx context.Context, client redis.UniversalClient) error
 	name := "login:" + session.SID
 	login := refresh.Login{Names: []string{name}, SignedAt: time.Now()}
 	_, addErr := store.AddLogin(ctx, &session, login)
-	_, revokeErr := store.RevokeLogin(ctx, name, time.Now())
+	_, revokeErr := store.RevokeLogin(ctx, refresh.Logout{Name: name, Until: time.Now()})
 	_, checkErr := store.IsLoggedOut(ctx, login, refresh.Owner{Subject: subject, ClientID: clientID})
 	return errors.Join(addErr, revokeErr, checkErr)
 }
@@ -174,27 +174,29 @@ func runGuardOperations(ctx context.Context, client redis.UniversalClient) error
 	_, loginErr := store.AddLogin(ctx, &session, refresh.Login{Names: []string{"login:" + id}, SignedAt: time.Now()})
 	_, tokenErr := store.RevokeToken(ctx, token, clientID, false)
 	_, _, ownerErr := store.RevokeAll(ctx, refresh.Owner{Subject: id})
-	_, logoutErr := store.RevokeLogin(ctx, "login:"+id, time.Now())
+	_, logoutErr := store.RevokeLogin(ctx, refresh.Logout{Name: "login:" + id, Until: time.Now()})
 	denyErr := state.Denied.Deny(ctx, id, time.Minute)
 	logErr, redisErr := guard.RecordLogoutAll(ctx, time.Now().Add(-time.Hour)) // before every session
 	if err := errors.Join(readErr, loginErr, tokenErr, ownerErr, logoutErr, denyErr, logErr, redisErr); err != nil {
 		return fmt.Errorf("revoke: %w", err)
 	}
 
-	// The cursors are still before these revocations, as they would be in an older copy of Redis.
+	// The guard has not copied these revocations yet, and they all fit the log's head.
 	err = errors.Join(client.Set(ctx, "signet:s:"+id, record, time.Minute).Err(), client.PExpire(ctx, "signet:jti:"+id, 0).Err())
-	if err := errors.Join(err, guard.Sync(ctx), guard.Observe(ctx)); err != nil {
-		return fmt.Errorf("catch up: %w", err)
+	if err := errors.Join(err, guard.Sync(ctx)); err != nil {
+		return fmt.Errorf("copy the log: %w", err)
 	}
-	for _, access := range []refresh.AccessToken{{SID: id}, {ID: id}} {
-		access.Subject, access.ClientID, access.IssuedAt = "user:restored", "restored", time.Now()
-		denied, err := store.Denied(ctx, access)
-		if err != nil {
-			return fmt.Errorf("check a restored revocation: %w", err)
-		}
-		if !denied {
-			return fmt.Errorf("the revocation of %+v was not restored", access)
-		}
+
+	// A check would find them in the guard's memory, so read Redis itself.
+	restored, sessionErr := client.Get(ctx, "signet:s:"+id).Result()
+	listed, listErr := client.Exists(ctx, "signet:jti:"+id).Result()
+	switch err := errors.Join(sessionErr, listErr); {
+	case err != nil:
+		return fmt.Errorf("read the restored revocations: %w", err)
+	case restored == record:
+		return errors.New("the session's revocation was not restored")
+	case listed == 0:
+		return errors.New("the token's revocation was not restored")
 	}
 	return nil
 }

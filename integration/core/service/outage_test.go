@@ -16,7 +16,7 @@ import (
 // servedRequests sends receives a 503.
 const (
 	withoutVault = "JWKS, metadata, introspection, session listing, /livez, /readyz"
-	withoutRedis = "JWKS, metadata, client_credentials, user token, /livez, /readyz"
+	withoutRedis = "JWKS, metadata, client_credentials, user token, introspection, /livez, /readyz"
 	// withoutKeys applies to a replica that has not loaded any keys yet.
 	withoutKeys = "metadata, /livez"
 	allRequests = "JWKS, metadata, client_credentials, user token, login, refresh, introspection, revocation, session listing, /livez, /readyz"

@@ -140,10 +140,8 @@ func TestLoginService(t *testing.T) {
 
 	// A Redis outage must not log Alice out.
 	stack.RedisLink.Cut()
-	for _, action := range []string{"refresh", "logout"} {
-		result = service.sendOnce(t, loginRequest{action: action, cookie: session.Value})
-		wantLoginResponse(t, action+" without Redis", result, http.StatusServiceUnavailable, "kept")
-	}
+	result = service.sendOnce(t, loginRequest{action: "refresh", cookie: session.Value})
+	wantLoginResponse(t, "refresh without Redis", result, http.StatusServiceUnavailable, "kept")
 	stack.RedisLink.Restore()
 	harness.Eventually(t, 10*time.Second, "the session is still active", func() bool {
 		result = service.send(t, loginRequest{action: "refresh", cookie: session.Value})
@@ -151,9 +149,18 @@ func TestLoginService(t *testing.T) {
 	})
 	session = result.cookie
 
+	// Without Redis, a logout is not confirmed, so Alice needs the cookie to repeat it.
+	stack.RedisLink.Cut()
+	result = service.sendOnce(t, loginRequest{action: "logout", cookie: session.Value})
+	wantLoginResponse(t, "logout without Redis", result, http.StatusServiceUnavailable, "kept")
+	stack.RedisLink.Restore()
+
 	// The logout action revokes only the current session. The logout-everywhere action
 	// revokes the other session too.
-	result = service.send(t, loginRequest{action: "logout", cookie: session.Value})
+	harness.Eventually(t, 10*time.Second, "Signet reconnects to Redis", func() bool {
+		result = service.sendOnce(t, loginRequest{action: "logout", cookie: session.Value})
+		return result.status != http.StatusServiceUnavailable
+	})
 	wantLoginResponse(t, "logout", result, http.StatusOK, "removed")
 	result = service.send(t, loginRequest{action: "refresh", cookie: session.Value})
 	wantLoginResponse(t, "refreshing after logout", result, http.StatusUnauthorized, "removed")

@@ -21,8 +21,10 @@ const (
 	logoutReplicas = 8
 
 	// logoutInterval is the least time between a caller's logouts, because each waits for
-	// a write to the revocation log, and a replica writes at most ten times a second.
+	// a write to the revocation log, and a replica writes at most ten times a second. A
+	// replica that was idle first makes up to logoutBurst writes without waiting.
 	logoutInterval = 100 * time.Millisecond
+	logoutBurst    = 50
 
 	// revocationLogPath is the default vault.revocation_log. Its KV engine is mounted by
 	// `signet vault init`, which the devstack runs.
@@ -88,7 +90,7 @@ func benchLogouts(ctx context.Context, s *stack, cfg tokenConfig, progress io.Wr
 func (s *stack) measureLogouts(ctx context.Context, addrs []string, callers int, duration time.Duration) (round, error) {
 	warmup := duration / 5
 	const spare = 3 // for each caller's first and last requests, and for rounding
-	tokens, err := s.logIn(ctx, callers*(int((warmup+duration)/logoutInterval)+spare))
+	tokens, err := s.logIn(ctx, callers*(int((warmup+duration)/logoutInterval)+logoutBurst+spare))
 	if err != nil {
 		return round{}, fmt.Errorf("creating sessions: %w", err)
 	}
