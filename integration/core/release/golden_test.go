@@ -54,6 +54,7 @@ func TestGolden(t *testing.T) {
 	})
 	t.Run("Metrics", func(t *testing.T) { compareMetrics(t, stack.Signet(0).Ops(t, "/metrics")) })
 	t.Run("Routes", func(t *testing.T) { compareRoutes(t, stack.Signet(0)) })
+	shell.mustRun(t, "sessions revoke-all --yes") // only this writes the key signet:jti:log:{0}
 	t.Run("Redis", func(t *testing.T) { compareRedis(t, stack.Redis.Client) })
 	t.Run("Vault", shell.compareVault)
 	stack.Signet(0).Stop(t) // completes the records file
