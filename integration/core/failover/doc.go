@@ -14,5 +14,6 @@
 //
 // Other tests make Redis lose data while users keep logging out. No confirmed revocation may be
 // undone, and no later login may be ended. Those in rollback_test.go also take Vault back and kill
-// replicas, in an order that the flag -rollback.seed decides.
+// replicas, in an order that the flag -rollback.seed decides. Those in outage_test.go check tokens
+// while Redis is down.
 package failover

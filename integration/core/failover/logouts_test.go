@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
+	"signet/testutil"
 )
 
 // A logoutSite is a deployment of two replicas whose users log in at an identity provider.
@@ -101,33 +102,65 @@ var revocationKinds = []string{"session", "token", "sessions", "logout"}
 // tryRevoke revokes at least l's access token, and reports whether Signet confirmed it.
 func (s *logoutSite) tryRevoke(t *testing.T, replica int, kind string, l login) bool {
 	t.Helper()
+	return s.revoke(t, replica, kind, l) == http.StatusOK
+}
+
+// revoke is like tryRevoke, but returns the response's status, or 0 after an error.
+func (s *logoutSite) revoke(t *testing.T, replica int, kind string, l login) (status int) {
+	t.Helper()
 	signet := s.Signet(replica)
 	var r harness.Response
-	switch kind { // after an error, the status is 0
+	switch kind {
 	case "session":
 		r, _ = signet.TryPost("/oauth2/revoke", s.portal, url.Values{"token": {l.refresh}})
 	case "token":
 		r, _ = signet.TryPost("/oauth2/revoke", s.portal, url.Values{"token": {l.access}})
 	case "sessions":
-		return s.tryDelete(t, replica, "/v1/sessions?subject=idp:"+l.user)
+		return s.sendDelete(t, replica, "/v1/sessions?subject=idp:"+l.user)
 	case "logout":
 		events := map[string]any{"http://schemas.openid.net/event/backchannel-logout": struct{}{}}
 		r, _ = signet.TryPost("/oauth2/logout", s.portal, url.Values{"logout_token": {s.idpToken(t, l.user, map[string]any{"events": events})}})
 	}
-	return r.Status == http.StatusOK
+	return r.Status
+}
+
+// revokeAll revokes the logins through both replicas, in the order of revocationKinds. It retries
+// until Signet has confirmed each.
+func (s *logoutSite) revokeAll(t *testing.T, logins []login) {
+	t.Helper()
+	const concurrency = 16
+	kinds := len(revocationKinds)
+	confirmed := make([]bool, len(logins))
+	harness.Eventually(t, time.Minute, "the revocations are confirmed", func() bool {
+		var wg sync.WaitGroup
+		for first := range concurrency {
+			wg.Go(func() {
+				for i := first; i < len(logins); i += concurrency {
+					confirmed[i] = confirmed[i] || s.tryRevoke(t, (i+i/kinds)%2, revocationKinds[i%kinds], logins[i])
+				}
+			})
+		}
+		wg.Wait()
+		return !slices.Contains(confirmed, false)
+	})
 }
 
 // tryDelete sends a DELETE request as the portal, and reports whether it succeeded.
 func (s *logoutSite) tryDelete(t *testing.T, replica int, path string) bool {
 	t.Helper()
+	return s.sendDelete(t, replica, path)/100 == 2
+}
+
+func (s *logoutSite) sendDelete(t *testing.T, replica int, path string) (status int) {
+	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodDelete, s.Signet(replica).URL+path, http.NoBody)
 	if err != nil {
 		t.Error(err)
-		return false
+		return 0
 	}
 	req.SetBasicAuth(s.portal.ID, s.portal.Secret)
-	r, err := s.Signet(replica).Send(req)
-	return err == nil && r.Status/100 == 2
+	r, _ := s.Signet(replica).Send(req) // after an error, the status is 0
+	return r.Status
 }
 
 // active reports whether l's access token is active. It retries while Redis is unavailable.
@@ -139,6 +172,38 @@ func (s *logoutSite) active(t *testing.T, replica int, l login) (active bool) {
 		return ok
 	})
 	return active
+}
+
+// wantActive checks each login's access token at both replicas. Their first decision counts.
+func (s *logoutSite) wantActive(t *testing.T, when string, want bool, logins []login) {
+	t.Helper()
+	for _, l := range logins {
+		for replica := range 2 {
+			if s.active(t, replica, l) != want {
+				t.Fatalf("%s: the token of %s at replica %d: got active = %t, want %t", when, l.user, replica, !want, want)
+			}
+		}
+	}
+}
+
+// awaitCopy waits until both replicas have copied the log into Redis.
+func (s *logoutSite) awaitCopy(t *testing.T) {
+	t.Helper()
+	for replica := range 2 {
+		harness.Eventually(t, time.Minute, "the replica has copied the log into Redis", func() bool { return s.copied(t, replica) })
+	}
+}
+
+func (s *logoutSite) copied(t *testing.T, replica int) bool {
+	t.Helper()
+	return strings.Contains(s.Signet(replica).Ops(t, "/status"), "up to date")
+}
+
+// reconfigure replaces a text in a replica's configuration, which takes effect when it restarts.
+func (s *logoutSite) reconfigure(t *testing.T, replica int, from, to string) {
+	t.Helper()
+	path := s.Config(replica)
+	testutil.WriteFile(t, path, strings.ReplaceAll(string(testutil.ReadFile(t, path)), from, to))
 }
 
 // restored returns how many revocations the replicas have restored.
@@ -234,7 +299,7 @@ func (l *logoutLoad) await(t *testing.T) {
 }
 
 // wantRevokedOn waits until both replicas use the given primary. Every confirmed revocation must
-// then be in effect at once.
+// then be in effect at once, before the log has been copied there.
 func (l *logoutLoad) wantRevokedOn(t *testing.T, primary *node) {
 	t.Helper()
 	for replica := range 2 {
@@ -248,6 +313,7 @@ func (l *logoutLoad) wantRevokedOn(t *testing.T, primary *node) {
 			t.Errorf("the revocation of %s is undone after Signet reached %s", revoked.user, primary.name)
 		}
 	}
+	l.awaitCopy(t)
 }
 
 // finish stops the load, and checks every revocation and every later login that Redis has kept.

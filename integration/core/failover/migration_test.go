@@ -128,7 +128,7 @@ func TestLongRedisMigration(t *testing.T) {
 		stack.Restart(t, stack.Signet(i))
 	}
 	useNewRedis(0)
-	// The old server is now a Redis replica, so requests receive a 503 until it has caught up.
+	// The old server is now a Redis replica, so requests can receive a 503 until Signet has read the log.
 	activeOnOld := func(want bool) func() bool {
 		return func() bool {
 			return second.Post(t, "/oauth2/introspect", stack.Demo, url.Values{"token": {access}}).JSON["active"] == want

@@ -34,14 +34,6 @@ func TestLongRestoreRedis(t *testing.T) {
 			}
 		}
 	}
-	wantActive := func(want bool, logins ...[]login) {
-		t.Helper()
-		for _, l := range slices.Concat(logins...) {
-			if s.active(t, 0, l) != want || s.active(t, 1, l) != want {
-				t.Fatalf("the token of %s: want active = %v at both replicas", l.user, want)
-			}
-		}
-	}
 
 	first, second := s.newLogins(t, len(revocationKinds)), s.newLogins(t, len(revocationKinds))
 	byCommand, whileEmpty, kept := s.newLogins(t, 2), s.newLogins(t, 1), s.newLogins(t, 1)[0]
@@ -64,7 +56,7 @@ func TestLongRestoreRedis(t *testing.T) {
 	n.start(t)
 
 	revoked := slices.Concat(first, second, byCommand, whileEmpty)
-	wantActive(false, revoked)
+	s.wantActive(t, "after the restore", false, revoked)
 	later := []login{kept}
 	for _, l := range revoked {
 		later = append(later, s.logIn(t, 0, l.user))

@@ -141,11 +141,14 @@ func TestLongRevocationsOutlastClusterFailover(t *testing.T) {
 	c := newCluster(t)
 	l := startLogouts(t, newLogoutSite(t, harness.Options{RedisServers: &harness.RedisServers{Addresses: c.addresses(), Cluster: true}}))
 	c.waitReady(t)
+	untouched := l.newLogins(t, 12)
 	lost := c.shards[0]
 	lost.primary.confirmWrite(t, keyInSlots(func(slot int) bool { return c.owner[slot] == lost }), 1)
 	cutReplication(t, lost.primary, []*node{lost.replica})
 	l.await(t)
+	checks := startChecks(t, l.logoutSite, untouched, l.confirmed())
 	lost.primary.child.Kill()
 	l.wantRevokedOn(t, lost.replica)
+	checks.finish(t)
 	l.finish(t, lost.replica, c.shards[1].primary, c.shards[2].primary)
 }

@@ -43,6 +43,7 @@ type rollbacks struct {
 	redis     topology
 	namespace string // of the deployment in Vault, with a trailing slash
 	separate  bool   // each replica has its own Redis
+	standby   bool   // the replicas read the log from a standby, which may lag
 	random    *rand.Rand
 	faults    []fault // one for each round
 	round     int
@@ -141,7 +142,7 @@ func (r *rollbacks) play(t *testing.T, f fault) {
 		r.restoreVault(t, vaultRound)
 	}
 	if f.redis {
-		r.VaultLink.Cut() // or Redis would catch up before any request arrives
+		r.VaultLink.Cut() // or the replica would read the log before any request arrives
 		redisRound = r.redis.rollBack(t, r)
 		r.excuse(vaultRound, redisRound)
 		r.checkWithoutVault(t, r.survivor)
@@ -159,8 +160,27 @@ func (r *rollbacks) play(t *testing.T, f fault) {
 
 	t.Logf("round %d: killed replicas %v; Vault %s; Redis %s", r.round, killed, describe(vaultRound), describe(redisRound))
 	r.excuse(vaultRound, redisRound)
+	if f.redis {
+		r.awaitStandby(t)
+	}
 	r.check(t)
+	r.awaitCopy(t) // until then, a restore of Vault would undo what Redis has lost
 	r.round++
+}
+
+// awaitStandby lets the window pass that a stale standby opens after a change of Redis. It lasts for
+// the standby's lag, and about a second more until the replica reads the log again.
+func (r *rollbacks) awaitStandby(t *testing.T) {
+	t.Helper()
+	if !r.standby {
+		return
+	}
+	const lag = 4 * time.Second // allows for a busy machine
+	pending := slices.Clone(r.revoked)
+	harness.Eventually(t, lag+time.Second, "the replicas have read the latest revocations", func() bool {
+		pending = slices.DeleteFunc(pending, func(x *target) bool { return !r.active(t, 0, x.login) && !r.active(t, 1, x.login) })
+		return len(pending) == 0
+	})
 }
 
 // recentRound returns this round or one of the two before it. If both stores went back further, few
@@ -350,5 +370,7 @@ func (r *rollbacks) withoutReplicas(t *testing.T, cause func()) {
 	cause()
 	r.Restart(t, r.Signet(0))
 	r.Restart(t, r.Signet(1))
+	r.awaitStandby(t)
 	r.check(t)
+	r.awaitCopy(t)
 }

@@ -15,6 +15,7 @@ import (
 
 	"signet/integration/harness"
 	"signet/testutil"
+	"signet/testutil/expect"
 	"signet/testutil/realtest"
 	"signet/testutil/redistest"
 )
@@ -83,7 +84,7 @@ func TestLongRollbacksThroughOpenBaoStandby(t *testing.T) {
 		return strings.Replace(config, "vault:\n", "vault:\n  namespace: team\n", 1)
 	}
 	r := newRollbacks(t, o, newStandalone(n))
-	r.Vault, r.namespace = active, "team/"
+	r.Vault, r.namespace, r.standby = active, "team/", true
 
 	r.run(t)
 	r.finish(t)
@@ -97,7 +98,7 @@ func TestLongRollbacksAtTwoSites(t *testing.T) {
 	servers := newStandalone(berlin, paris)
 	r := newRollbacks(t, singleServer(berlin), servers)
 	r.separate = true
-	testutil.WriteFile(t, r.Config(1), strings.ReplaceAll(string(testutil.ReadFile(t, r.Config(1))), berlin.addr(), paris.addr()))
+	r.reconfigure(t, 1, berlin.addr(), paris.addr())
 	r.Restart(t, r.Signet(1))
 
 	r.run(t)
@@ -297,9 +298,9 @@ func TestLongRollbacksInMigratingCluster(t *testing.T) {
 	r.finish(t)
 }
 
-// testDeadShard checks that a dead shard stops only the sessions that have a key on it, even though
-// another shard has to catch up meanwhile, for a replica that has just started. A session needs
-// its record, and the revoked-before times of its subject, its client and its login.
+// testDeadShard checks that a dead shard stops only the refreshes of sessions that have a key on it,
+// even though another shard has gone back meanwhile, for a replica that has just started. A refresh
+// needs its record, and the revoked-before times of its subject, its client and its login.
 func testDeadShard(t *testing.T, r *rollbacks, c *migratingCluster) {
 	t.Helper()
 	dead := (c.shardOf(t, hashTag(r.portal.ID)) + 1) % len(c.Masters)
@@ -310,7 +311,8 @@ func testDeadShard(t *testing.T, r *rollbacks, c *migratingCluster) {
 		}
 		return x
 	}
-	stopped, kept, revoked := sessionOn(dead), sessionOn(restored), sessionOn(restored)
+	stopped, ended := sessionOn(dead), sessionOn(dead)
+	kept, revoked := sessionOn(restored), sessionOn(restored)
 	c.save(t)
 	harness.Eventually(t, time.Minute, "the logout is acknowledged", func() bool { return r.tryRevoke(t, 0, "session", revoked.login) })
 	revoked.way = &way{name: "a session on a restored shard"}
@@ -324,6 +326,12 @@ func testDeadShard(t *testing.T, r *rollbacks, c *migratingCluster) {
 	c.Masters[dead].Kill(t)
 	r.VaultLink.Restore()
 	r.Restart(t, r.Signet(1))
+
+	expect.Equal(t, "status of a logout on the dead shard", r.revoke(t, 0, "session", ended.login), http.StatusServiceUnavailable)
+	ended.way = &way{name: "a session on a dead shard"}
+	r.revoked = append(r.revoked, ended)
+	r.wantActive(t, "with a dead shard", false, []login{revoked.login, ended.login})
+	r.wantActive(t, "with a dead shard", true, []login{stopped.login, kept.login})
 
 	for replica := range 2 {
 		if r.refreshes(t, replica, revoked) {
