@@ -179,5 +179,5 @@ func TestLongRevocationAtTwoSites(t *testing.T) {
 	// that names the second site.
 	second.child.Kill()
 	signet("sessions", "revoke", "--subject", "user:alice").
-		Want(t, 1, "Sessions revoked: 0", stack.Config(1)+": redis at "+second.addr())
+		Want(t, 1, "Sessions revoked: 0", stack.Config(1)+": the revocation takes effect", "redis at "+second.addr())
 }
