@@ -12,6 +12,7 @@ import (
 
 	"signet/refresh"
 	"signet/testutil/expect"
+	"signet/vaultkeys/revocationlog"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -100,6 +101,20 @@ func TestWhatCursorOfPreviousReleaseEnforcesStaysEnforced(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestFirstCopyIncludesTheLogoutOfAllUsers(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	u := w.mustLogIn(w.start())
+	_, err := w.startCommand().log.Append(t.Context(), revocationlog.Change{LogoutAll: time.Now()})
+	w.must(err)
+
+	p := w.start()
+	w.must(p.guard.Sync(t.Context()))
+
+	expect.Equal(t, "copying", p.guard.Status().Copying, false)
+	w.wantAccess(w.startCommand(), u, 0)
 }
 
 // It would become valid, and end the logins made meanwhile.

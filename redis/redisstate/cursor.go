@@ -41,7 +41,7 @@ func (g *Guard) loadCursor(ctx context.Context, key string) (text string, c curs
 		return "", cursor{}, err
 	}
 	if json.Unmarshal([]byte(text), &c) != nil {
-		return text, cursor{}, nil
+		c = cursor{}
 	}
 	return text, c, nil
 }

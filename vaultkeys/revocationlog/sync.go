@@ -28,7 +28,7 @@ func (l *Log) Sync(ctx context.Context, number int64) error {
 	for !l.Synced(number) {
 		l.mu.Lock()
 		if l.syncing == nil || l.syncing.IsDone() {
-			l.syncing = wait.Start(l.sync) //nolint:contextcheck // callers share the sync, so it must outlast each
+			l.syncing = wait.Start(l.sync) // callers share the sync, so it must outlast each
 		}
 		syncing := l.syncing
 		l.mu.Unlock()
