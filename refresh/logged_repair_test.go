@@ -173,6 +173,10 @@ func TestNewEntriesAreCopied(t *testing.T) {
 	w.must(named("subject").revoke(t.Context(), w.startCommand(), u))
 	restore()
 
+	_, err := p.log.Read(t.Context()) // as each of its own writes does
+	w.must(errors.Join(err, p.guard.Sync(t.Context())))
+	w.wantAccess(w.startCommand(), u, everything)
+
 	w.must(errors.Join(p.poll(t.Context()), p.guard.Sync(t.Context())))
 	w.wantAccess(w.startCommand(), u, 0)
 }

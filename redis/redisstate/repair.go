@@ -19,6 +19,7 @@ type repair struct {
 
 	// Guard.syncing guards the remaining fields.
 	reader     *revocationlog.Reader
+	nextSync   int64   // the sync after which new entries are copied
 	failure    error   // why Redis has not accepted an entry of this pass
 	restored   int     // how many entries of this pass Redis has lacked
 	incomplete []Entry // those that still need RevocationKind.Complete
@@ -38,6 +39,12 @@ func (g *Guard) copyNext(ctx context.Context) error {
 		}
 		r.failure = nil
 	}
+
+	// Redis has nearly all new entries already, so a busy log must not keep every replica copying.
+	if !r.copying.Load() && !g.cfg.Log.Synced(r.nextSync) {
+		return nil
+	}
+	r.nextSync = g.cfg.Log.NextSync()
 
 	entries, more, err := r.reader.Next(ctx)
 	if err != nil {

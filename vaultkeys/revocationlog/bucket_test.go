@@ -129,8 +129,13 @@ func TestBucketIsSafeBesidePreviousRelease(t *testing.T) {
 		f.add(time.Minute, "b")
 		first, err := f.load(f.t.Context(), "0")
 		f.must(err)
-		f.add(time.Minute, "c", "d", "e")
-		expect.Equal(f.t, "size of a head that lists buckets", f.read().segment.size(), 1)
+		f.add(time.Minute, "c", "d", "e", "f")
+		expect.Equal(f.t, "size of the head after four writes", f.read().segment.size(), 1)
+		for _, c := range []struct{ entries, want int }{{size - 2, size - 1}, {1, 1}} {
+			_, err = f.Append(f.t.Context(), change(time.Minute, numbered(fmt.Sprint(c.entries), c.entries)...))
+			f.must(err)
+			expect.Equal(f.t, "size of a head that lists buckets", f.read().segment.size(), c.want)
+		}
 
 		time.Sleep(time.Hour)
 		f.must(f.Erase(f.t.Context()))
