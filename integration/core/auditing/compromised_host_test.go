@@ -211,7 +211,7 @@ type restoredSession struct {
 	refreshToken string
 }
 
-// restoreSession revokes a session, writes its earlier state back to Redis and then
+// restoreSession revokes a session, undoes that in the revocation log and in Redis, and then
 // refreshes the session.
 func (i *insider) restoreSession(t *testing.T) *restoredSession {
 	t.Helper()
@@ -219,10 +219,14 @@ func (i *insider) restoreSession(t *testing.T) *restoredSession {
 	demo := i.stack.Demo
 	redisClient := i.stack.Redis.Client
 	access, refresh := replica.StartSession(t, demo, "user:mallory")
-	key := "signet:s:" + claimsOf(t, access).SID
+	sid := claimsOf(t, access).SID
+	key := "signet:s:" + sid
 	session := redisClient.Get(t.Context(), key).Val()
 	replica.Post(t, "/oauth2/revoke", demo, url.Values{"token": {refresh}}).Want(t, http.StatusOK)
-	i.stack.Restart(t, replica) // so that it forgets the revocation, and cannot repeat it
+	i.removeFromLog(t, sid)
+	for n := range 2 { // so that they forget the revocation, and cannot repeat it
+		i.stack.Restart(t, i.stack.Signet(n))
+	}
 	waitBeyondMargin(t)
 	if err := redisClient.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
 		t.Fatal(err)
@@ -230,6 +234,21 @@ func (i *insider) restoreSession(t *testing.T) *restoredSession {
 	at := time.Now()
 	resp := replica.Refresh(t, demo, refresh).Want(t, http.StatusOK)
 	return &restoredSession{at: at, claims: claimsOf(t, resp.String(t, "access_token")), refreshToken: resp.String(t, "refresh_token")}
+}
+
+// removeFromLog makes a session's entry in the log's head name another session, with a write in
+// Signet's own form.
+func (i *insider) removeFromLog(t *testing.T, sid string) {
+	t.Helper()
+	const path = "signet-revocations/data/log/head"
+	token := i.stack.Vault.RootToken
+	head := i.do(t, token, http.MethodGet, path, nil).Data
+	data, _ := head["data"].(map[string]any)
+	metadata, _ := head["metadata"].(map[string]any)
+	i.do(t, token, http.MethodPost, path, map[string]any{
+		"options": map[string]any{"cas": metadata["version"]},
+		"data":    map[string]any{"segment": strings.ReplaceAll(fmt.Sprint(data["segment"]), sid, "other")},
+	})
 }
 
 func waitBeyondMargin(t *testing.T) {

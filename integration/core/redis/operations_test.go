@@ -183,7 +183,7 @@ func runGuardOperations(ctx context.Context, client redis.UniversalClient) error
 
 	// The guard has not copied these revocations yet, and they all fit the log's head.
 	err = errors.Join(client.Set(ctx, "signet:s:"+id, record, time.Minute).Err(), client.PExpire(ctx, "signet:jti:"+id, 0).Err())
-	if err := errors.Join(err, guard.Sync(ctx)); err != nil {
+	if err := errors.Join(err, log.Sync(ctx, log.NextSync()), guard.Sync(ctx)); err != nil {
 		return fmt.Errorf("copy the log: %w", err)
 	}
 
