@@ -74,7 +74,13 @@ func TestLongFullLog(t *testing.T) {
 	s := newLogoutSite(t, o)
 	kinds := len(revocationKinds)
 	valid, logged, unlogged := s.newLogins(t, 2), s.newLogins(t, kinds), s.newLogins(t, kinds)
+
+	// A backup with the reports of processes that have since stopped would fail `keys revoke`.
+	s.Signet(0).Stop(t)
+	s.Signet(1).Stop(t)
 	servers.checkpoint(t, nil)
+	s.Restart(t, s.Signet(0))
+	s.Restart(t, s.Signet(1))
 	s.revokeAll(t, logged)
 
 	s.Signet(0).Stop(t)
