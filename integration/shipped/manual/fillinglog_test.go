@@ -40,6 +40,7 @@ func TestFillingLogRunbookFindsClient(t *testing.T) {
 func TestMovingLogKeepsRevocationsThatRedisHadLost(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
+	harness.NeedProgram(t, "jq", "jq")
 	in := newIncident(t, false)
 	_, session := in.host.StartSession(t, in.loginService, "user:alice")
 	revoked := in.host.ClientCredentials(t, in.Demo)
