@@ -61,6 +61,15 @@ func (p Pattern) Select(period logscan.Span, before, after time.Duration, now ti
 	return s, nil
 }
 
+// Recent returns the files that may hold the lines of the given time before now.
+func (p Pattern) Recent(d time.Duration, now time.Time) ([]string, error) {
+	found, err := p.Select(logscan.Span{From: now}, d, logscan.MaxSilence, now) // a collector's clock may be ahead
+	if err != nil {
+		return nil, err
+	}
+	return found.Files, nil
+}
+
 // IsRestored reports whether a file is one of the runbook's copies of lost lines. Those are read
 // too, but do not count as a day's files, because they may be empty or lack any part of the day.
 func IsRestored(file string) bool { return restoredName.MatchString(filepath.Base(file)) }

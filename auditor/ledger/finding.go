@@ -53,6 +53,9 @@ func digest(values ...any) string {
 	return fmt.Sprintf("%x", sum[:16])
 }
 
+// Parts yields a Finding for each request that f covers, or one if f has no ID.
+func Parts(f *reconcile.Finding) iter.Seq[Finding] { return split([]*reconcile.Finding{f}) }
+
 // split yields a Finding for each request that the findings cover, and for each finding that has
 // no ID. A request recurs if it has a finding for each of its signatures.
 func split(findings []*reconcile.Finding) iter.Seq[Finding] {

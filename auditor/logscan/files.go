@@ -37,6 +37,8 @@ type Source struct {
 	// TempDir is empty, pipes are not copied, and the other copies are written to
 	// os.TempDir(). [Files.Close] removes all the copies.
 	TempDir string
+	// Parts holds, by path, the part to read instead of the whole file. Its lines are numbered from 1.
+	Parts map[string]Part
 	// Progress, if not nil, is called periodically with the number of bytes read (before
 	// decompression) and the total size of the files, which is zero if unknown.
 	Progress func(done, total int64)
@@ -206,6 +208,9 @@ func (f *file) open(source *Source) error {
 			s := &snapshot{path: f.name, handle: handle, info: info}
 			s.checksum, err = s.checksumOfStart(handle)
 			f.data, f.size = s, info.Size()
+			if part, ok := source.Parts[f.name]; ok && err == nil {
+				return f.narrow(part, source.TempDir)
+			}
 			return err
 		}
 		in = handle

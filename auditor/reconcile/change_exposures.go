@@ -109,7 +109,7 @@ func (x *exposures) finish(ctx context.Context, notes *notes) {
 	logsRaw := slices.ContainsFunc(slices.Collect(maps.Keys(x.found)), func(s Scope) bool { return s.ID == logRawID })
 	if x.cfg.Vault == nil {
 		notes.add("Vault was not checked for other audit devices that log secrets in plaintext (log_raw), because no Vault token was provided")
-	} else if !logsRaw {
+	} else if !logsRaw && !x.cfg.Quick {
 		if err := x.checkDevices(ctx); err != nil {
 			notes.add("could not check Vault for other audit devices that log secrets in plaintext (log_raw): " + err.Error())
 		}

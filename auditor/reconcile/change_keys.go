@@ -275,6 +275,7 @@ func (k *keyRequests) finish(skew time.Duration, notes *notes) {
 			k.findings.add(key.unshown)
 		}
 		if key.rollback != nil && key.newerStateAge >= skew {
+			key.rollback.mayBeStale = true
 			k.findings.add(key.rollback)
 		}
 	}

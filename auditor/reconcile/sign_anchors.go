@@ -149,7 +149,7 @@ func (a *anchors) finish(ctx context.Context) {
 	case a.failure != nil:
 		a.failure.Description = "the records could not be checked for later edits, because " + a.hashes.unresolvedReason()
 		a.findings.keep(a.failure)
-	case a.replaced != nil && a.hashes.isBroken(ctx):
+	case a.replaced != nil && !a.cfg.Quick && a.hashes.isBroken(ctx):
 		a.replaced.Description = "the checks that need Vault were skipped, because " + a.hashes.unresolvedReason()
 		a.findings.keep(a.replaced)
 	}

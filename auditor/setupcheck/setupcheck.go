@@ -250,14 +250,14 @@ func (c *Check) hasKey(name string) bool {
 // files returns the files that may have current lines, which around midnight are those of two days.
 func (c *Check) files(setting string, pattern archive.Pattern) ([]string, error) {
 	now := time.Now()
-	found, err := pattern.Select(logscan.Span{From: c.Start}, logscan.MaxSilence, logscan.MaxSilence, now)
+	files, err := pattern.Recent(now.Sub(c.Start)+logscan.MaxSilence, now)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", setting, err)
 	}
-	if len(found.Files) == 0 {
+	if len(files) == 0 {
 		return nil, fmt.Errorf("no file matches %s: check %s, the collector and the shipper", pattern.Glob(now), setting)
 	}
-	return found.Files, nil
+	return files, nil
 }
 
 // CheckResults returns an error unless this user can use or create the directory for the results.

@@ -21,6 +21,8 @@
 //
 //	reconcile   reconcile*.go     package reconcile
 //	days        days*.go          package ledger, which stores each day's result
+//	watch       watch*.go         package watch, which stores the alarms
+//	status      status.go         packages watch and ledger
 //	accept      days_accept*.go   packages acceptfile and ledger; accept.go is for the --accept flag
 //	report      report*.go        packages report and report/page
 //	trace       trace*.go         package trace
