@@ -56,7 +56,7 @@ docs/audit/using.md#respond-to-an-alarm.`,
 	o.addRuleFlags(flags)
 	o.addRunFlags(flags)
 	cli.DurationVar(flags, &o.every, "every", 30*time.Second, "time between rounds, up to 30s")
-	flags.StringVar(&o.listen, "listen", "127.0.0.1:9095", "`address` for /metrics, or \"\" for none")
+	flags.StringVar(&o.listen, "listen", "127.0.0.1:9095", "`address` for /metrics, or off")
 
 	// These concern whole days. The watch ignores them, so that it can take the job's flags.
 	flags.Int("max-days", 0, "")

@@ -54,9 +54,9 @@ func (m *watchMetrics) set(s *watch.State, days []*ledger.Day) {
 	m.current.Store(registry)
 }
 
-// serve serves /metrics until stop is called. An empty address serves nothing.
+// serve serves /metrics until stop is called. The address "off" serves nothing.
 func (m *watchMetrics) serve(ctx context.Context, address string) (stop func(), err error) {
-	if address == "" {
+	if address == "off" {
 		return func() {}, nil
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
