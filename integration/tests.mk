@@ -60,9 +60,11 @@ print-build-flags:
 print-test-gcflags:
 	@echo "$(TEST_GCFLAGS)"
 
+CPUS := $(shell getconf _NPROCESSORS_ONLN)
+
 # With N CPUs, test N+2 packages in parallel, because some packages spend most of their time
 # waiting. Skip vet, which `make lint` already runs. TESTFLAGS=-v lists each test and each skip.
-TEST = $(GO) test $(TEST_GCFLAGS) -vet=off -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 2) -parallel 4 -timeout 20m -skip '$(LONG)' $(TESTFLAGS)
+TEST = $(GO) test $(TEST_GCFLAGS) -vet=off -p $(shell expr $(CPUS) + 2) -parallel 4 -timeout 20m -skip '$(LONG)' $(TESTFLAGS)
 
 # The long tests use local processes, not containers, because some kill servers and restore disks.
 TEST_LONG = SIGNET_TEST_BACKEND=process $(GO) test $(TEST_GCFLAGS) -vet=off -run '$(LONG)' $(TESTFLAGS)
@@ -105,7 +107,10 @@ endif
 ifeq ($(SKIP_SEQUENTIAL),)
 	$(STATIC) $(TEST) $(addprefix ./,$(SEQUENTIAL))
 endif
-	$(TEST) $(RACE) $(call packages_except,$(SEQUENTIAL) $(SHIPPED))
+# Under the race detector, N integration packages keep N CPUs busy. More would only starve their
+# servers, until Vault's and Redis's requests time out.
+	$(TEST) $(RACE) -p $(CPUS) $(call packages,./integration/...,$(SHIPPED))
+	$(TEST) $(RACE) $(call packages,./...,integration/... $(SEQUENTIAL) $(SHIPPED))
 
 # The other modules need -count=1, because the test cache ignores files outside a test's module,
 # such as the manual and the source of signet.
