@@ -258,7 +258,7 @@ func TestWatchIgnoresWhatPrecedesIt(t *testing.T) {
 func TestWatchServesMetrics(t *testing.T) {
 	c := newUncheckedDay(t)
 	c.configure("  since: ", "  # since: ") // so that yesterday is open
-	address := clitest.ClosedAddr(t)
+	address := "127.0.0.1:" + testutil.FreePort(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	code := make(chan int)
 	go func() {
@@ -270,7 +270,7 @@ func TestWatchServesMetrics(t *testing.T) {
 	}()
 	await := func(series string) {
 		t.Helper()
-		testutil.Eventually(t, time.Minute, series, func() bool { return strings.Contains(scrape(t, address), series) })
+		testutil.PollUntil(t, time.Minute, series, func() bool { return strings.Contains(scrape(t, address), series) })
 	}
 	await(`signet_audit_open_days{misuse="false"} 1`)
 	await("\nsignet_audit_watched_until_timestamp_seconds 1.")
