@@ -12,9 +12,6 @@ import (
 	"signet/internal/deployment"
 )
 
-// settlingTime separates the first audited moment from the changes that the setup makes to Vault.
-const settlingTime = 5 * time.Minute
-
 // WithAuditor returns the text of cfg with an auditor section that suits the packaged job and the
 // collector in deploy/rsyslog. It keeps an existing section unchanged.
 func WithAuditor(cfg *config.Config, text []byte, now time.Time) []byte {
@@ -35,7 +32,7 @@ func WithAuditor(cfg *config.Config, text []byte, now time.Time) []byte {
 	w.line("  audit_device: file")
 	w.line("  accept: accepted")
 	w.line("  results: %s", results)
-	w.line("  since: %s", now.Add(settlingTime).UTC().Format(time.RFC3339))
+	w.line("  since: %s", now.UTC().Format(time.RFC3339)) // a later time would hide a rehearsal from the watch
 
 	w.line("  vault:")
 	w.line("    namespace: / # an ordinary namespace cannot hash values")

@@ -38,7 +38,7 @@ func TestWithAuditor(t *testing.T) {
   results: /var/lib/signet-audit
   since: 2026-11-15T00:00:00Z
 `
-	now := time.Date(2026, time.November, 15, 0, 55, 0, 0, time.FixedZone("", 3600))
+	now := time.Date(2026, time.November, 15, 1, 0, 0, 0, time.FixedZone("", 3600))
 	for name, c := range map[string]struct{ vault, end, wantMount, wantSubdirectory string }{
 		"the replicas' mount":       {vault: appRoleAuth, end: "\n", wantMount: "hosts"},
 		"comment without a newline": {vault: appRoleAuth, end: " # 100%", wantMount: "hosts"},
