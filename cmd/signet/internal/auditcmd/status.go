@@ -50,6 +50,8 @@ type status struct {
 	Records      map[string]time.Time `json:"records"`   // each replica's latest record
 	Alarms       []statusAlarm        `json:"alarms"`
 	OpenDays     map[string]string    `json:"open_days"` // why each is open
+
+	watching bool // otherwise, nothing is known about the logs
 }
 
 type statusAlarm struct {
@@ -88,6 +90,9 @@ func runStatus(cmd *cobra.Command, configPath string, format cli.Format) error {
 	return daysErr
 }
 
+// recently allows for a replica's longest silence, and a round at each end.
+const recently = 2 * time.Minute
+
 func statusOf(state *watch.State, days []*ledger.Day, now time.Time) *status {
 	s := &status{
 		V:            1,
@@ -97,18 +102,19 @@ func statusOf(state *watch.State, days []*ledger.Day, now time.Time) *status {
 		Records:      map[string]time.Time{},
 		Alarms:       []statusAlarm{},
 		OpenDays:     map[string]string{},
+		watching:     now.Sub(state.Ran) < recently && state.Error == "",
 	}
 	if state.IsBlind(now) {
 		s.Blind = whyBlind(state, now)
 	}
 
 	for i := range state.VaultLog {
-		if t := &state.VaultLog[i]; now.Sub(t.Grew()) < watch.MaxLag {
+		if t := &state.VaultLog[i]; now.Sub(t.Grew()) < recently {
 			s.VaultLog[t.Path] = t.Grew().UTC()
 		}
 	}
 	maps.Copy(s.Records, state.Replicas)
-	maps.DeleteFunc(s.Records, func(_ string, at time.Time) bool { return now.Sub(at) >= watch.MaxLag })
+	maps.DeleteFunc(s.Records, func(_ string, at time.Time) bool { return now.Sub(at) >= recently })
 
 	for _, a := range state.Alarms {
 		if a.Raised || (a.Level == reconcile.LinesMissing && now.Sub(a.Time) > watch.MaxLag) {
@@ -166,8 +172,12 @@ var statusLevels = []struct {
 }
 
 func (s *status) write(t cli.Table) {
-	t.Untrusted().Row("Vault's log", vaultLogArrival(slices.Sorted(maps.Keys(s.VaultLog))))
-	t.Untrusted().Row("Records", recordsArrival(slices.Sorted(maps.Keys(s.Records))))
+	if s.watching {
+		t.Untrusted().Row("Vault's log", vaultLogArrival(slices.Sorted(maps.Keys(s.VaultLog))))
+		t.Untrusted().Row("Records", recordsArrival(slices.Sorted(maps.Keys(s.Records))))
+	} else {
+		t.Row("Both logs", cli.Warning.Cell("are not being watched"))
+	}
 	t.Row("Open days", len(s.OpenDays))
 	for _, date := range slices.Sorted(maps.Keys(s.OpenDays)) {
 		t.Untrusted().Row("", date+": "+s.OpenDays[date])
