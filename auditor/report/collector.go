@@ -42,6 +42,8 @@ type Config struct {
 	RevokedKIDs []string
 	// MACKey is the name of the refresh token MAC key.
 	MACKey string
+	// Margin is [reconcile.Config.Margin]: a token that soon after a revocation is legitimate.
+	Margin time.Duration
 	// MaxListed is the number of values that the report lists for each dimension, starting
 	// with the most frequent. The default is 50.
 	MaxListed int
@@ -78,6 +80,7 @@ type Collector struct {
 
 	lateRetries     uint64          // see [LateRetries.Events]
 	retriedSessions map[string]bool // by session ID
+	reuses          reuses          // except late retries
 
 	// The following fields are derived from the issuance records.
 	open          records.Batches[[]audit.Record] // intent records awaiting an outcome
@@ -108,6 +111,7 @@ func New(cfg Config) *Collector {
 		keys:       map[string]*key{},
 		lastSigned: map[version]time.Time{},
 		kidRevoked: map[version]bool{},
+		reuses:     reuses{limit: cfg.MaxDistinct, margin: cfg.Margin, sessions: map[string]*reusedSession{}, tokens: map[string]*reusedSession{}},
 		revoked: revocations{
 			macKey:      cfg.MACKey,
 			retirements: map[string][]*retirement{},

@@ -14,25 +14,25 @@ import (
 type rank int
 
 const (
-	// These make the verdict red. One broken replica or client can repeat an alarm endlessly.
-	rankTheft rank = iota
-	rankAlarm
+	// This makes the verdict red.
+	rankAlarm rank = iota
 	// These make it amber.
 	rankWideRevocation
 	rankOutage
 
 	rankCommand
-	rankLateRetry // amber too, but routine
+	rankReuse     // amber too, but routine
+	rankLateRetry // likewise
 	rankUndelivered
 	rankLogout
 )
 
 var rankNames = [...]struct{ singular, plural string }{
-	rankTheft:          {"reused refresh token", "reused refresh tokens"},
 	rankAlarm:          {"alarm or suspicious refresh", "alarms or suspicious refreshes"},
 	rankWideRevocation: {"key or client-wide revocation", "key or client-wide revocations"},
 	rankOutage:         {"outage alarm or unconfirmed revocation", "outage alarms or unconfirmed revocations"},
 	rankCommand:        {"command", "commands"},
+	rankReuse:          {"reused refresh token", "reused refresh tokens"},
 	rankLateRetry:      {"possible late retry", "possible late retries"},
 	rankUndelivered:    {"undelivered token", "undelivered tokens"},
 	rankLogout:         {"logout", "logouts"},
@@ -53,7 +53,7 @@ func rankOf(r *audit.Record, e *Event) rank {
 	case e.LateRetry:
 		return rankLateRetry
 	case r.Kind == string(refresh.EventReuse):
-		return rankTheft
+		return rankReuse
 	case r.Kind == audit.KeysRevoke, r.Kind == audit.SessionsRevokeAll, revocation && r.JTI+r.SID+r.Subject == "":
 		return rankWideRevocation
 	case slices.Contains(OutageAlarms, r.Kind), revocation && r.Reason != "":

@@ -89,9 +89,13 @@ func (c *Collector) AddRecord(r *audit.Record, chain int) {
 		c.expire(r.Time)
 		intents, _ := c.open.AddIntent(chain, r.Batch, r.Time)
 		*intents = append(*intents, *r)
+		c.reuses.addIntent(r)
 	case audit.EventBatch:
 		c.settle(r, chain)
 	default:
+		if r.Event == audit.EventUndelivered {
+			c.reuses.forget(r)
+		}
 		if c.inPeriod(r.Time) {
 			c.countEvent(r)
 		}
@@ -130,6 +134,8 @@ func (c *Collector) countEvent(r *audit.Record) {
 		inc(Refresh, r.Kind)
 		if isLateRetry(r) {
 			c.countLateRetry(r)
+		} else if r.Kind == string(refresh.EventReuse) {
+			c.reuses.add(r)
 		}
 		if IsSecurityEvent(r.Kind) {
 			c.addEvent(r, refreshPrefix+r.Kind)
@@ -155,7 +161,11 @@ func (c *Collector) settle(r *audit.Record, chain int) {
 	}
 	for i := range intents {
 		intent := &intents[i]
-		c.countIntent(intent, cmp.Or(records.OutcomeOf(r.Outcome, r.Outcomes, intent.Seq-r.Batch), NoOutcome))
+		outcome := cmp.Or(records.OutcomeOf(r.Outcome, r.Outcomes, intent.Seq-r.Batch), NoOutcome)
+		if outcome != audit.OutcomeIssued {
+			c.reuses.forget(intent)
+		}
+		c.countIntent(intent, outcome)
 	}
 }
 

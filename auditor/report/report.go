@@ -44,6 +44,7 @@ type Report struct {
 	Access         Access         `json:"access"`
 	Interruptions  Interruptions  `json:"interruptions,omitzero"`
 	LateRetries    LateRetries    `json:"late_retries,omitzero"`
+	SurvivedReuse  SurvivedReuse  `json:"-"`
 	// Days is nil unless auditor.results is set.
 	Days *Days `json:"days,omitempty"`
 }
@@ -187,6 +188,7 @@ func (c *Collector) Report() *Report {
 		ClientsChanges: c.clients.changes(),
 		Access:         c.clients.access.result(),
 		Interruptions:  c.interruptions,
+		SurvivedReuse:  c.reuses.survived(),
 	}
 
 	out.Events, out.OmittedEvents = c.allEvents()

@@ -464,12 +464,16 @@ func describeRevoked(revoked []report.RevokedKey) (sentences []string) {
 	return sentences
 }
 
-// reuse flags reused refresh tokens. Late retries are not serious, because phones and Redis
-// restarts cause them routinely, and readers would learn to ignore red.
+// reuse flags reused refresh tokens. A reuse is serious only if its session survived, because
+// phones and Redis restarts cause reuse routinely, and readers would learn to ignore red.
 func (s *summary) reuse() {
-	late := &s.r.LateRetries
-	if n := s.r.Summary.Reuse - late.Events; n > 0 {
-		s.flagCount(serious, n, "refresh token was reused", "refresh tokens were reused")
+	late, survived := &s.r.LateRetries, &s.r.SurvivedReuse
+	if survived.Events > 0 {
+		s.flagCount(serious, survived.Events, "refresh token was reused without ending its session", "refresh tokens were reused without ending their sessions")
+		s.say("Session %s received a token after its refresh token was reused.", htmlpage.Display(survived.SID, maxNameLen))
+	}
+	if n := s.r.Summary.Reuse - late.Events - survived.Events; n > 0 {
+		s.flagCount(notable, n, "refresh token was reused", "refresh tokens were reused")
 		s.say("Reuse suggests that a token was stolen, so Signet revokes its session.")
 	}
 	if late.Events > 0 {

@@ -198,11 +198,11 @@ func TestCountsNameWhatTheyCount(t *testing.T) {
 }
 
 // Both are red, but only a finding is filled with the color.
-func TestReuseDoesNotLookLikeForgery(t *testing.T) {
+func TestAlarmDoesNotLookLikeForgery(t *testing.T) {
 	h := oneTokenHistory()
-	h.add(startTime, "signet-0", audit.Record{Event: audit.EventRefresh, Kind: "reuse"})
-	reuse, forgery := reportWithVerdict(h, reconcile.Clean), reportWithKinds(reconcile.UndeclaredSignature)
-	for r, forged := range map[*report.Report]bool{reuse: false, forgery: true} {
+	h.add(startTime, "signet-0", audit.Record{Event: audit.EventRefresh, Kind: "tampered"})
+	alarm, forgery := reportWithVerdict(h, reconcile.Clean), reportWithKinds(reconcile.UndeclaredSignature)
+	for r, forged := range map[*report.Report]bool{alarm: false, forgery: true} {
 		page := string(render(t, r))
 		if strings.Contains(page, `<header class="urgent">`) != forged || strings.Contains(page, "records agree") == forged {
 			t.Errorf("forged = %t: got the verdict %s", forged, verdictPattern.FindString(page))

@@ -37,8 +37,10 @@ type history struct {
 	seq map[string]uint64 // last sequence number, by replica
 }
 
+const margin = 10 * time.Second
+
 func newHistory(now time.Time, rings ...lifecycle.RingConfig) *history {
-	return &history{Collector: report.New(report.Config{Now: now, Rings: rings}), seq: map[string]uint64{}}
+	return &history{Collector: report.New(report.Config{Now: now, Rings: rings, Margin: margin}), seq: map[string]uint64{}}
 }
 
 // chainIndex identifies the hash chain that all test records belong to.

@@ -68,7 +68,6 @@ func TestRoutineEventsAreLeftOutFirst(t *testing.T) {
 		name    string
 		records []audit.Record
 	}{
-		{"reused refresh tokens", []audit.Record{{Event: audit.EventRefresh, Kind: "reuse", Generation: 7, Presented: 4}}},
 		{"alarms or suspicious refreshes", []audit.Record{{Event: audit.EventLost}, {Event: audit.EventKeys, Kind: "vanished"}, {Event: audit.EventRefresh, Kind: "tampered"}}},
 		{"key or client-wide revocations", []audit.Record{
 			{Event: audit.EventCommand, Kind: audit.KeysRevoke},
@@ -77,6 +76,7 @@ func TestRoutineEventsAreLeftOutFirst(t *testing.T) {
 		}},
 		{"outage alarms or unconfirmed revocations", []audit.Record{{Event: audit.EventKeys, Kind: "stale"}, {Event: audit.EventRevoked, SID: "s", Reason: "no Redis"}}},
 		{"commands", []audit.Record{{Event: audit.EventCommand, Kind: audit.SessionsRevoke, Subject: "user:leaver"}}},
+		{"reused refresh tokens", []audit.Record{{Event: audit.EventRefresh, Kind: "reuse", Generation: 7, Presented: 4}}},
 		{"possible late retries", []audit.Record{{Event: audit.EventRefresh, Kind: "reuse", Generation: 7, Presented: 6}}},
 		{"undelivered tokens", []audit.Record{{Event: audit.EventUndelivered}}},
 		{"logouts", []audit.Record{{Event: audit.EventRevoked, SID: "s"}}},

@@ -120,7 +120,7 @@ func TestVerdict(t *testing.T) {
 		"revoked key":             {revocationReport(), "warn", "1 key version was revoked"},
 		"unknown revoked key":     {with(audit.Record{Event: audit.EventCommand, Kind: audit.KeysRevoke}), "warn", "key revocation was requested"},
 		"missing input":           {reportWithKinds(reconcile.RootTokenCreated, reconcile.NotEvaluated), "bad", "Not proven"},
-		"reuse":                   {with(audit.Record{Event: audit.EventRefresh, Kind: "reuse"}), "bad", "1 refresh token was reused"},
+		"reuse":                   {with(audit.Record{Event: audit.EventRefresh, Kind: "reuse"}), "warn", "To review: 1 refresh token was reused"},
 		"lost records":            {with(audit.Record{Event: audit.EventLost, Count: 1}), "bad", "1 alarm"},
 		"Vault outage with HS256": {with(audit.Record{Event: audit.EventKeys, Kind: "stale"}), "warn", "1 alarm indicates an outage"},
 		"Redis outage with HS256": {with(audit.Record{Event: audit.EventKeys, Kind: "kid_unknown"}), "warn", "1 alarm indicates an outage"},
