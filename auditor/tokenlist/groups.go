@@ -20,8 +20,11 @@ type Group struct {
 // Groups counts tokens by name. It keeps nothing of a single token, because there may be millions.
 type Groups map[string]*Group
 
-// Add counts t under the given name.
+// Add counts t under the given name, unless it was [Undelivered].
 func (all Groups) Add(name string, t *Token) {
+	if t.Outcome == Undelivered {
+		return
+	}
 	if all[name] == nil {
 		all[name] = &Group{Name: name}
 	}

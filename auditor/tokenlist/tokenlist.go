@@ -44,10 +44,13 @@ func (f Filter) Masked() (string, bool) {
 	return "", false
 }
 
-// Undelivered is the outcome of a token that was signed but not returned to the caller. It is
-// reported only with [Filter.JTI], because the record that says so can come long after the
-// batch's outcome, and a list of all tokens cannot wait for it.
+// Undelivered is the outcome of a token that was signed but not returned to the caller. Such a
+// token is listed anyway, because only the replica vouches that it did not leave.
 const Undelivered = audit.Outcome(audit.EventUndelivered)
+
+// maxHeld is the number of tokens that wait for a record that they were undelivered. That record
+// follows within the same request, and this many tokens take a saturated replica several seconds.
+var maxHeld = 1 << 16
 
 // A Token is a token's intent record and what became of it.
 type Token struct {
@@ -61,36 +64,40 @@ func (t *Token) mayBeIssued() bool { return t.Outcome == audit.OutcomeIssued || 
 
 // A Summary describes a finished search.
 type Summary struct {
-	Tokens   int // number of calls to emit
-	Breaks   int // number of places where a hash chain is broken
-	Coverage logmerge.Coverage
+	Tokens      int // number of calls to emit
+	Undelivered int // how many of those tokens have the outcome [Undelivered]
+	Breaks      int // number of places where a hash chain is broken
+	Coverage    logmerge.Coverage
 
 	edges map[string]*edges // by replica
 }
 
 // List calls emit for each token that matches f, was recorded in the period and may have been
-// issued. The period excludes its end. Except with [Filter.JTI], each token is emitted as soon
-// as its outcome is known, because there may be millions.
+// issued or was [Undelivered]. The period excludes its end. Tokens are emitted while the records
+// are read, because there may be millions.
 func List(ctx context.Context, source logscan.Source, f Filter, period logscan.Span, emit func(*Token)) (*Summary, error) {
-	s := &search{filter: f, sanitized: f.sanitized(), period: period, emit: emit, undelivered: map[string]string{}}
+	s := &search{filter: f, sanitized: f.sanitized(), period: period, emit: emit, deliveries: map[tokenID]delivery{}}
 	s.summary.edges = map[string]*edges{}
 	read, err := records.Read(ctx, source, func(records.Problem) { s.summary.Breaks++ }, s.add)
 	if err != nil {
 		return nil, err
 	}
 
-	// If the user passed the wrong file, the result must not suggest that no tokens were
-	// issued. An empty file is accepted, because log rotation leaves one behind. Damaged
-	// records count as breaks.
-	hasContent := read.OtherLines > 0 || read.Torn > 0
-	if hasContent && read.Records == 0 && s.summary.Breaks == 0 {
+	// If the user passed the wrong or only empty files, the result must not suggest that no
+	// tokens were issued. Damaged records count as breaks.
+	if read.Records == 0 && s.summary.Breaks == 0 {
 		return nil, fmt.Errorf("found no issuance record in %s; check that this is the right file", strings.Join(source.Paths, ", "))
 	}
 
 	s.abandon(records.Forever)
-	s.emitAttempts()
+	if f.JTI != "" {
+		slices.SortStableFunc(s.held, func(a, b *Token) int { return a.Record.Time.Compare(b.Record.Time) })
+	}
+	for len(s.held) > 0 {
+		s.release()
+	}
 	s.summary.Coverage = logmerge.NewCoverage(logscan.Span{}, read.Replicas)
-	return &s.summary, nil
+	return new(s.summary), nil // a copy, which does not retain the search
 }
 
 type search struct {
@@ -99,12 +106,18 @@ type search struct {
 	period    logscan.Span
 	emit      func(*Token)
 
-	pending records.Batches[[]Token] // matching tokens whose batch has no outcome yet
-	summary Summary
+	pending    records.Batches[[]*Token] // matching tokens whose batch has no outcome yet
+	held       []*Token                  // those with an outcome, oldest first
+	deliveries map[tokenID]delivery      // of the pending and the held tokens
+	summary    Summary
+}
 
-	// These fields are used only with Filter.JTI.
-	attempts    []Token
-	undelivered map[string]string // the reason, by replica
+type tokenID struct{ replica, jti string }
+
+type delivery struct {
+	attempts int // to sign the token, that are pending or held
+	failed   bool
+	reason   string
 }
 
 func (s *search) add(r *records.Record) error {
@@ -115,14 +128,14 @@ func (s *search) add(r *records.Record) error {
 		return s.addIntent(r)
 	case audit.EventBatch:
 		tokens, _ := s.pending.Settle(r.Chain, r.Batch)
-		for i := range tokens {
-			t := &tokens[i]
+		for _, t := range tokens {
 			t.Outcome = records.OutcomeOf(r.Outcome, r.Outcomes, t.Record.Seq-r.Batch)
 			s.settle(t)
 		}
 	case audit.EventUndelivered:
-		if s.filter.JTI != "" && string(r.JTI) == s.filter.JTI {
-			s.undelivered[string(r.Replica)] = string(r.Reason)
+		id := tokenID{replica: string(r.Replica), jti: string(r.JTI)}
+		if d, ok := s.deliveries[id]; ok {
+			s.deliveries[id] = delivery{attempts: d.attempts, failed: true, reason: string(r.Reason)}
 		}
 	}
 	return nil
@@ -141,7 +154,12 @@ func (s *search) addIntent(r *records.Record) error {
 	}
 	s.abandon(r.Time)
 	tokens, _ := s.pending.AddIntent(r.Chain, r.Batch, r.Time)
-	*tokens = append(*tokens, Token{Record: full})
+	*tokens = append(*tokens, &Token{Record: full})
+
+	id := tokenID{replica: full.Replica, jti: full.JTI}
+	d := s.deliveries[id]
+	d.attempts++
+	s.deliveries[id] = d
 	return nil
 }
 
@@ -156,31 +174,44 @@ func (s *search) mayMatch(r *records.Record, f *Filter) bool {
 // abandon settles the tokens that have waited too long for an outcome.
 func (s *search) abandon(now time.Time) {
 	for tokens := range s.pending.Expire(now) {
-		for i := range tokens {
-			s.settle(&tokens[i])
+		for _, t := range tokens {
+			s.settle(t)
 		}
 	}
 }
 
+// settle holds t, whose outcome is known, and releases the oldest token if too many are held.
 func (s *search) settle(t *Token) {
-	switch {
-	case s.filter.JTI != "":
-		s.attempts = append(s.attempts, *t)
-	case t.mayBeIssued():
-		s.summary.Tokens++
-		s.emit(t)
+	if s.filter.JTI == "" && !t.mayBeIssued() {
+		s.takeDelivery(t)
+		return
+	}
+	s.held = append(s.held, t)
+	if len(s.held) > maxHeld {
+		s.release()
 	}
 }
 
-// emitAttempts emits the attempts to sign the token that Filter.JTI selects, oldest first.
-func (s *search) emitAttempts() {
-	slices.SortStableFunc(s.attempts, func(a, b Token) int { return a.Record.Time.Compare(b.Record.Time) })
-	for i := range s.attempts {
-		t := &s.attempts[i]
-		if reason, ok := s.undelivered[t.Record.Replica]; ok && t.mayBeIssued() {
-			t.Outcome, t.Record.Reason = Undelivered, reason
-		}
-		s.summary.Tokens++
-		s.emit(t)
+// release emits the oldest held token.
+func (s *search) release() {
+	t := s.held[0]
+	s.held[0], s.held = nil, s.held[1:]
+	if d := s.takeDelivery(t); d.failed && t.mayBeIssued() {
+		t.Outcome, t.Record.Reason = Undelivered, d.reason
+		s.summary.Undelivered++
 	}
+	s.summary.Tokens++
+	s.emit(t)
+}
+
+// takeDelivery returns what is known of t's delivery, and forgets that after the last attempt.
+func (s *search) takeDelivery(t *Token) delivery {
+	id := tokenID{replica: t.Record.Replica, jti: t.Record.JTI}
+	d := s.deliveries[id]
+	d.attempts--
+	s.deliveries[id] = d
+	if d.attempts == 0 {
+		delete(s.deliveries, id)
+	}
+	return d
 }

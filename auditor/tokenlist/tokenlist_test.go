@@ -1,6 +1,7 @@
 package tokenlist_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -52,8 +53,8 @@ func TestList(t *testing.T) {
 		period logscan.Span
 		want   string
 	}{
-		"all":                 {want: "alice=issued retried=issued late=issued crashed="},
-		"period":              {period: logscan.Span{From: minute(3), To: minute(5)}, want: "retried=issued late=issued"},
+		"all":                 {want: "alice=issued retried=issued late=withheld(invalid_grant) crashed="},
+		"period":              {period: logscan.Span{From: minute(3), To: minute(5)}, want: "retried=issued late=withheld(invalid_grant)"},
 		"client":              {filter: tokenlist.Filter{Client: "login"}, want: "alice=issued"},
 		"escaped subject":     {filter: tokenlist.Filter{Subject: `user:"älice"`}, want: "alice=issued"},
 		"part of a subject":   {filter: tokenlist.Filter{Subject: "user:"}},
@@ -84,7 +85,37 @@ func TestList(t *testing.T) {
 
 			expect.Equal(t, "tokens", strings.Join(got, " "), c.want)
 			expect.Equal(t, "summary.Tokens", summary.Tokens, len(got))
+			expect.Equal(t, "summary.Undelivered", summary.Undelivered, strings.Count(c.want, "withheld"))
 			expect.Equal(t, "summary.Breaks", summary.Breaks, 0)
 		})
 	}
+}
+
+// The record that a token was undelivered may precede its outcome, or follow other tokens.
+func TestUndeliveredTokensInLongList(t *testing.T) {
+	const tokens, held = 10, 3
+	defer tokenlist.SetMaxHeld(held)()
+	chain := recordstest.Chain{Replica: "r1"}
+	undelivered := func(i int) { chain.Add(minute(0), audit.Record{Event: audit.EventUndelivered, JTI: fmt.Sprint(i)}) }
+	for i := range tokens {
+		intent := chain.Add(minute(0), audit.Record{Event: audit.EventToken, Batch: chain.Seq + 1, JTI: fmt.Sprint(i)})
+		if i == 1 {
+			undelivered(i)
+		}
+		chain.Add(minute(0), audit.Record{Event: audit.EventBatch, Batch: intent.Batch, Items: 1, Outcome: audit.OutcomeIssued})
+		if i == 6 {
+			undelivered(i - held + 1)
+		}
+	}
+	source := logscan.Source{Paths: []string{testutil.TempFile(t, "r1", chain.Text())}}
+
+	var got []string
+	_, err := tokenlist.List(t.Context(), source, tokenlist.Filter{}, logscan.Span{}, func(token *tokenlist.Token) {
+		got = append(got, token.Record.JTI+strings.TrimPrefix(string(token.Outcome), "issued"))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	expect.Equal(t, "tokens", strings.Join(got, " "), "0 1withheld 2 3 4withheld 5 6 7 8 9")
 }
