@@ -37,8 +37,10 @@ func TestCallerAuditRecord(t *testing.T) {
 		traceparent  []string
 		secretInForm bool // send the secret in the form instead of the Authorization header
 		wantTrace    string
+		workload     bool
 	}{
 		"no trace":             {wantTrace: requestID},
+		"workload":             {workload: true, wantTrace: requestID},
 		"secret in the form":   {secretInForm: true, wantTrace: requestID},
 		"valid trace":          {traceparent: []string{"00-" + trace + "-00f067aa0ba902b7-01"}, wantTrace: trace},
 		"future version":       {traceparent: []string{"01-" + trace + "-00f067aa0ba902b7-01-more"}, wantTrace: trace},
@@ -67,6 +69,11 @@ func TestCallerAuditRecord(t *testing.T) {
 			if c.secretInForm {
 				r = request(http.MethodPost, "/oauth2/token", "grant_type=client_credentials&client_id=orders&client_secret="+s.secrets["orders"])
 				want.Auth = "client_secret_post"
+			}
+			if c.workload {
+				r = request(http.MethodPost, "/oauth2/token", "grant_type=client_credentials"+formAssertion("workload-token:orders"))
+				want.Auth, want.AuthIssuer, want.AuthSubject = "workload_jwt", "prod", "sa:orders"
+				want.FromJTI = "job?" + strings.Repeat("7", 124) + "..."
 			}
 			r.Header.Set("X-Request-Id", requestID)
 

@@ -10,6 +10,7 @@ import (
 	"signet/audit"
 	"signet/issuer"
 	"signet/signer"
+	"signet/testutil/expect"
 )
 
 // A profileSigner signs JWTs for third parties by calling a function.
@@ -17,9 +18,11 @@ type profileSigner struct {
 	issuer.Signer
 
 	onSign func()
+	record audit.Record // of the last JWT
 }
 
-func (s *profileSigner) SignProfile(context.Context, signer.Profile, time.Time, audit.Record) (string, error) {
+func (s *profileSigner) SignProfile(_ context.Context, _ signer.Profile, _ time.Time, r audit.Record) (string, error) {
+	s.record = r
 	s.onSign()
 	return "jwt", nil
 }
@@ -36,6 +39,7 @@ func TestJWTPermissions(t *testing.T) {
 	if _, err := h.JWT(t.Context(), h.caller("orders"), "bot"); err != nil {
 		t.Fatal(err)
 	}
+	expect.Equal(t, "record.FromJTI", fake.record.FromJTI, "job-1")
 	for client, profile := range map[string]string{"login": "bot", "orders": "undefined"} {
 		t.Run(client, func(t *testing.T) {
 			_, err := h.JWT(t.Context(), h.caller(client), profile)
