@@ -42,14 +42,21 @@ func (a *Alarm) isDue(now time.Time) bool {
 
 // covers reports whether a stands for the finding of b.
 func (a *Alarm) covers(b *Alarm) bool {
-	return a.isAbout(b) || (a.group() == b.group() && a.spans(b.Time))
+	g := b.group()
+	g.who = a.Who // spans compares the senders
+	return a.isAbout(b) || (a.group() == g && a.spans(b))
 }
 
 func (a *Alarm) isAbout(b *Alarm) bool {
-	return a.ID == b.ID && a.Who == b.Who && reconcile.ScopeOf(a.ID, a.Kind, a.Time) == reconcile.ScopeOf(b.ID, b.Kind, b.Time)
+	return a.ID == b.ID && a.includes(b.Who) && reconcile.ScopeOf(a.ID, a.Kind, a.Time) == reconcile.ScopeOf(b.ID, b.Kind, b.Time)
 }
 
-func (a *Alarm) spans(at time.Time) bool { return !at.Before(a.Time) && !at.After(a.Last) }
+// spans reports whether b has a's sender, and lies between a's first and last finding.
+func (a *Alarm) spans(b *Alarm) bool {
+	return a.includes(b.Who) && !b.Time.Before(a.Time) && !b.Time.After(a.Last)
+}
+
+func (a *Alarm) includes(sender string) bool { return a.Who == sender || a.Who == otherSenders }
 
 // A group holds the alarms that share a limit, so that one sender cannot push another out of view.
 type group struct {
@@ -67,7 +74,8 @@ func (a *Alarm) group() group {
 
 const (
 	maxPerGroup = 20
-	// maxAlarms bounds the state and the metrics. Further senders count as one.
+	// maxAlarms bounds the state and the metrics. Beyond it, no group grows, and further senders
+	// count as one.
 	maxAlarms    = 1000
 	otherSenders = "other senders"
 )
@@ -86,7 +94,8 @@ func (l *listing) append(a *Alarm) {
 // add lists a, unless it is listed. If its group is full, the group's last alarm stands for a too.
 // One alarm is enough for a sender's missing lines.
 func (l *listing) add(a *Alarm, last time.Time) {
-	if len(l.alarms) >= maxAlarms && l.groups[a.group()] == nil {
+	crowded := len(l.alarms) >= maxAlarms
+	if crowded && l.groups[a.group()] == nil {
 		a.Who = otherSenders
 	}
 	limit, listed := maxPerGroup, l.groups[a.group()]
@@ -97,7 +106,7 @@ func (l *listing) add(a *Alarm, last time.Time) {
 
 	switch known := slices.ContainsFunc(listed, func(i int) bool { return l.alarms[i].isAbout(a) }); {
 	case known && limit > 1:
-	case len(listed) < limit:
+	case len(listed) == 0 || (len(listed) < limit && !crowded):
 		l.append(a)
 	default:
 		full := &l.alarms[listed[len(listed)-1]]

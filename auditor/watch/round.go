@@ -159,7 +159,7 @@ func (r *round) add(list *listing, f *reconcile.Finding) {
 func (r *round) inherit(a *Alarm) {
 	for i := range r.previous {
 		old := &r.previous[i]
-		if old.isAbout(a) || (old.Who == a.Who && old.spans(a.Time)) {
+		if old.isAbout(a) || old.spans(a) {
 			a.Seen = earliest(a.Seen, old.Seen)
 		}
 		if old.isAbout(a) {
