@@ -37,7 +37,8 @@ func (a *Alarm) Pages() bool {
 func (a *Alarm) isDue(now time.Time) bool {
 	const waitsPerAge = 8
 	final := a.Level == reconcile.Proven || (a.Level == reconcile.Unchecked && a.Raised)
-	return !final && now.Sub(a.From) <= Reach && now.Sub(a.Checked) >= a.Checked.Sub(a.Seen)/waitsPerAge
+	age := a.Checked.Sub(latest(a.Seen, a.From)) // From advances as the first missing lines arrive
+	return !final && now.Sub(a.From) <= Reach && now.Sub(a.Checked) >= age/waitsPerAge
 }
 
 // covers reports whether a stands for the finding of b.
