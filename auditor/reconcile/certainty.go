@@ -26,11 +26,11 @@ const (
 
 // Certainty classifies f.
 func (f *Finding) Certainty() Certainty {
-	if f.showsMissingLines() {
-		return LinesMissing
-	}
-
 	switch {
+	case f.Kind == DamagedLog && f.Log != "": // as after every crash of a node
+		return Unchecked
+	case f.showsMissingLines():
+		return LinesMissing
 	case f.Path == "" && !f.ConcernsConfiguration(): // a chain, a session or the period as a whole
 		return NeedsHistory
 	case f.Kind == OtherLogin && f.mayBeFormerRole:
@@ -52,8 +52,8 @@ func (f *Finding) Certainty() Certainty {
 
 func (f *Finding) showsMissingLines() bool {
 	lacksRecords := f.Missing != "" || strings.HasPrefix(f.Description, noProvidedRecord)
-	return lacksRecords || f.Kind == UnsignedRecord || !f.silentFrom.IsZero()
+	return lacksRecords || f.Kind == UnsignedRecord || !f.lostFrom.IsZero()
 }
 
 // Began returns the earliest time that f concerns, or zero if that is unknown.
-func (f *Finding) Began() time.Time { return cmp.Or(f.Time, f.silentFrom) }
+func (f *Finding) Began() time.Time { return cmp.Or(f.Time, f.lostFrom) }

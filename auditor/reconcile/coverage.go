@@ -69,6 +69,7 @@ func damageFinding(p *vaultlog.Problem) *Finding {
 		Log:         fmt.Sprintf("%s:%d", p.File, p.Line),
 		Facts:       logscan.Facts("vault_line", p.RestOfFileLost()),
 		Description: p.What,
+		lostFrom:    p.At,
 	}
 }
 

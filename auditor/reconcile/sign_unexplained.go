@@ -313,7 +313,7 @@ func (s *signatures) evaluateUnsigned(log *vaultlog.Stats) {
 				Description: fmt.Sprintf(
 					"the records show signatures from %s to %s, but the audit log has no entries for that period, so another Vault node's log is missing",
 					humanize.Time(silence.From), humanize.TimeWithZone(silence.To)),
-				silentFrom: silence.From,
+				lostFrom: silence.From,
 			})
 		}
 	}

@@ -3,17 +3,15 @@ package watch
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"signet/audit"
-	"signet/auditor/ledger"
 	"signet/auditor/logscan"
 	"signet/auditor/reconcile"
+	"signet/auditor/vaultlog"
 )
 
 const (
@@ -33,37 +31,59 @@ const (
 // current files of both logs, and a margin. Findings before c.Since or the first round are ignored.
 func (s *State) Round(ctx context.Context, c reconcile.Config) error {
 	first := s.Start.IsZero()
-	vaultLog, logErr := follow(s.VaultLog, c.Log.Paths, first, c.Now)
-	records, recordsErr := follow(s.Records, c.Records.Paths, first, c.Now)
-	if err := errors.Join(logErr, recordsErr); err != nil {
+	vaultLog, err := follow(s.VaultLog, c.Log.Paths, first, c.Now)
+	if err != nil {
 		return err
 	}
-	s.VaultLog, s.Records, s.Start = vaultLog, records, cmp.Or(s.Start, c.Now)
+	s.VaultLog = vaultLog
+	s.Start, s.Heard = earliest(cmp.Or(s.Start, c.Now), c.Now), earliest(s.Heard, c.Now) // the clock may have been ahead
+	if err := s.reopen(ctx, &c); err != nil {
+		return err
+	}
 
 	r := round{State: s, now: c.Now, start: latest(s.Start, c.Since)}
 	r.unsettled = latest(s.Settled, s.Start, r.now.Add(-Reach))
 	arrival := r.choosePeriod()
-	c.Log, c.Records = arrivedSince(s.VaultLog, arrival), arrivedSince(s.Records, arrival)
-	if len(c.Log.Paths) == 0 {
-		return nil // the watch goes blind
-	}
+	c.Log = arrivedSince(s.VaultLog, arrival)
 
-	c.Records.Paths = append(c.Records.Paths, os.DevNull) // Vault's log can show misuse by itself
-	c.Since, c.AllowNoRecords, c.MaxUnmatched = r.since, true, maxUnmatched
-	c.Replicas, c.Seen = nil, logscan.Source{} // both need whole days
-	c.Quick, c.CheckLogin = true, nil
-	for _, a := range s.Paging() {
-		c.Sought = append(c.Sought, a.ID)
+	var result *reconcile.Result
+	records, err := follow(s.Records, c.Records.Paths, first, c.Now)
+	if err == nil {
+		s.Records, c.Records = records, arrivedSince(records, arrival)
+		result, err = r.reconcile(ctx, c)
 	}
-	result, err := reconcile.Run(ctx, c)
-	if err != nil {
+	if err != nil { // unreadable records must not hide what Vault's log proves
+		c.Records = logscan.Source{}
+		if result, _ := r.reconcile(ctx, c); result != nil {
+			r.addProven(result)
+		}
 		return err
 	}
 
-	r.updateAlarms(result)
-	s.noteArrivals(&result.Summary, r.now)
-	s.Settled = latest(r.unsettled, s.Heard.Add(-2*c.Margin)) // later requests may be in flight
+	if result != nil {
+		r.updateAlarms(result)
+		s.noteArrivals(&result.Summary, r.now)
+		s.Settled = latest(r.unsettled, s.Heard.Add(-2*c.Margin)) // later requests may be in flight
+	}
 	return nil
+}
+
+// reopen moves s.Settled back to the earliest request that has just arrived, because one node's
+// lines can be late while another's are not.
+func (s *State) reopen(ctx context.Context, c *reconcile.Config) error {
+	s.Settled = earliest(s.Settled, c.Now)
+	arrived := arrivedSince(s.VaultLog, c.Now)
+	if len(arrived.Paths) == 0 {
+		return nil
+	}
+	arrived.TempDir = c.TempDir
+	_, err := vaultlog.Scan(ctx, arrived, c.Filter, func(e *vaultlog.Entry) error {
+		if e.Verb != "" && c.Now.Sub(e.Time) < Reach {
+			s.Settled = earliest(s.Settled, e.Time)
+		}
+		return nil
+	})
+	return err
 }
 
 // A round is one evaluation of the latest lines.
@@ -75,8 +95,9 @@ type round struct {
 	unsettled time.Time // later requests have yet to be evaluated
 	since     time.Time // begins the period, which includes the alarms that are due
 
-	previous []Alarm         // the alarms that the round evaluates again
-	holes    map[string]bool // senders whose lines went missing before the period
+	previous []Alarm // the alarms that the round evaluates again
+	// holes holds the last missing line of each sender whose lines went missing before the period.
+	holes map[string]time.Time
 }
 
 // choosePeriod sets r.since, and returns the time of arrival from which to read.
@@ -94,84 +115,19 @@ func (r *round) choosePeriod() (arrival time.Time) {
 	return r.since.Add(-before)
 }
 
-// updateAlarms replaces the alarms of the period with those that result shows.
-func (r *round) updateAlarms(result *reconcile.Result) {
-	list := listing{groups: map[group][]int{}}
-	r.holes = map[string]bool{}
-	for _, a := range r.Alarms {
-		switch {
-		case a.Level == reconcile.Proven || a.From.Before(r.since):
-			r.holes[a.Who] = r.holes[a.Who] || a.Level == reconcile.LinesMissing
-		case a.Pages() && reconcile.IsRequestID(a.ID) && !result.Sightings[a.ID].Logged:
-			a.Level = reconcile.Proven
-			a.Description += "; the request has since disappeared from Vault's log"
-		default:
-			r.previous = append(r.previous, a)
-			continue
-		}
-		list.append(&a)
+// reconcile evaluates the period. The result is nil if no line of Vault's log is recent enough.
+func (r *round) reconcile(ctx context.Context, c reconcile.Config) (result *reconcile.Result, err error) {
+	if len(c.Log.Paths) == 0 {
+		return result, nil
 	}
-
-	findings := result.Summary.OutOfPeriod
-	for i := range result.Findings {
-		findings = append(findings, &result.Findings[i])
+	c.Records.Paths = append(c.Records.Paths, os.DevNull) // Vault's log can show misuse by itself
+	c.Since, c.AllowNoRecords, c.MaxUnmatched = r.since, true, maxUnmatched
+	c.Replicas, c.Seen = nil, logscan.Source{} // both need whole days
+	c.Quick, c.CheckLogin = true, nil
+	for _, a := range r.Paging() {
+		c.Sought = append(c.Sought, a.ID)
 	}
-	slices.SortStableFunc(findings, func(a, b *reconcile.Finding) int { return a.Began().Compare(b.Began()) })
-	for _, f := range findings {
-		r.add(&list, f)
-	}
-	r.Alarms = list.alarms
-}
-
-// add lists an alarm for each request of f.
-func (r *round) add(list *listing, f *reconcile.Finding) {
-	level, at := f.Certainty(), cmp.Or(f.Began(), r.now)
-	// A line that is late or sent again has no context, so it counts only if it needs none.
-	lacksContext := level != reconcile.Proven && at.Before(r.since)
-	if level == reconcile.NeedsHistory || lacksContext || at.Before(r.start) {
-		return
-	}
-
-	for part := range ledger.Parts(f) {
-		a := Alarm{
-			Finding: part,
-			Level:   level,
-			Seen:    r.now,
-			Early:   f.CanBeAcceptedEarly(),
-			From:    earliest(r.unsettled, at),
-			Checked: r.now,
-		}
-		a.ID, a.Time = cmp.Or(a.ID, a.Digest), at
-		if level == reconcile.Unexplained && r.holes[a.Who] {
-			a.Level = reconcile.LinesMissing // the period no longer shows that the sender is a replica
-		}
-
-		r.inherit(&a)
-		waited := r.now.Sub(latest(a.Seen, at)).Round(time.Second) >= grace
-		a.Raised = a.Raised || level == reconcile.Proven || waited
-		if !r.isEnded(&a) {
-			list.add(&a, latest(at, f.Last))
-		}
-	}
-}
-
-// inherit lets a continue the wait of the alarm that stood for it.
-func (r *round) inherit(a *Alarm) {
-	for i := range r.previous {
-		old := &r.previous[i]
-		if old.isAbout(a) || old.spans(a) {
-			a.Seen = earliest(a.Seen, old.Seen)
-		}
-		if old.isAbout(a) {
-			a.From = old.From
-		}
-		// Only the record explains a request. A replica that starts later merely might have sent it.
-		if old.ID == a.ID && old.Pages() && a.Level != reconcile.Proven {
-			*a = *old
-			a.Checked, a.Last = r.now, time.Time{}
-			return
-		}
-	}
+	return reconcile.Run(ctx, c)
 }
 
 // noteArrivals records how far both logs reach.

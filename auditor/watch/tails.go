@@ -117,7 +117,7 @@ func (t *Tail) measure(old *Tail, first bool, now time.Time) (err error) {
 
 	switch {
 	case old != nil && old.Length <= t.Length:
-		t.Marks = old.Marks
+		t.Marks = old.Marks[:old.lastMarkBefore(now)+1] // the clock may have been ahead
 	case !first:
 		t.Marks = []mark{{}}
 	case t.isCompressed() || now.Sub(t.Modified) > longLead:

@@ -180,10 +180,10 @@ func (s *status) write(t cli.Table) {
 	}
 	t.Row("Open days", len(s.OpenDays))
 	for _, date := range slices.Sorted(maps.Keys(s.OpenDays)) {
-		t.Untrusted().Row("", date+": "+s.OpenDays[date])
+		t.Untrusted().Item(2, cli.LabelBullet, date+": "+s.OpenDays[date])
 	}
 	if len(s.OpenDays) > 0 {
-		t.Command("For the open days' findings: ", "signet audit days --max-days 0")
+		t.Command("  For their findings: ", "signet audit days --max-days 0")
 	}
 	for _, problem := range s.Problems {
 		t.Untrusted().Item(0, cli.LabelWarning, problem)

@@ -223,7 +223,7 @@ func (w *watcher) sendRequest(ctx context.Context, vault transit.ReadWriter) {
 func currentFiles(now time.Time, setting string, flags []string) (all []string, err error) {
 	for _, pattern := range slices.DeleteFunc(append([]string{setting}, flags...), func(p string) bool { return p == "" }) {
 		files, err := archive.Pattern(pattern).Recent(oneDay, now)
-		if err != nil {
+		if err := cmp.Or(err, archive.Pattern(pattern).CheckUndated()); err != nil {
 			return nil, err
 		}
 		all = append(all, files...)

@@ -224,6 +224,53 @@ func TestHoleStaysUntilAccepted(t *testing.T) {
 	})
 }
 
+// takeVaultLines returns the lines that Vault's shipper has yet to send, which it then never does.
+func (h *watchedHost) takeVaultLines() string {
+	defer h.vaultLog.Reset()
+	return h.vaultLog.String()
+}
+
+func TestWatchDespiteFaultyLogs(t *testing.T) {
+	const today = "logs/recent/20260301/"
+	for name, c := range map[string]struct {
+		event    func(*watchedHost) (want string)
+		wantCode int
+	}{
+		"one node's lines are late": {func(h *watchedHost) string {
+			id, lines := h.signLikeReplica(), h.takeVaultLines()
+			h.pass(3 * time.Minute)
+			h.appendTo(today+"vault.standby", lines)
+			return id
+		}, clitest.ExitFound},
+		"records are unreadable": {func(h *watchedHost) string {
+			h.writeFile(today+"signet.other", "BZh\n")
+			return h.signAs(administrator)
+		}, clitest.ExitFound},
+		"a line is damaged": {func(h *watchedHost) string {
+			h.signAs(administrator)
+			line, _, _ := strings.Cut(h.takeVaultLines(), "\n")
+			h.appendTo(today+"vault.active", line[:len(line)*3/4]+"\n")
+			return "damaged_log"
+		}, clitest.ExitOK},
+		"the sender once lost records": {func(h *watchedHost) string {
+			h.recordsPaused = true
+			h.pass(3 * time.Minute)
+			h.records.Lines, h.recordsPaused = nil, false
+			h.pass(50 * time.Minute)
+			h.signWithHead("Zm9yZ2Vk", "forged", audit.FormatHead(audit.Hash{1}))
+			return vaultlogtest.ID(h.requests)
+		}, clitest.ExitFound},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withWatch(t, func(h *watchedHost) {
+				want := c.event(h)
+				h.pass(5 * time.Minute)
+				clitest.WantContains(h.t, h.audit(c.wantCode, "status"), want)
+			})
+		})
+	}
+}
+
 func TestWatchRereadsConfiguration(t *testing.T) {
 	withWatch(t, func(h *watchedHost) {
 		h.configure("  - {name: es}", "  - {name: es}\n  - {name: next, algorithm: RS256}")
