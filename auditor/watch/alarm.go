@@ -101,7 +101,7 @@ func (l *listing) add(a *Alarm, last time.Time) {
 	}
 	limit, listed := maxPerGroup, l.groups[a.group()]
 	if a.Level == reconcile.LinesMissing {
-		limit, a.Last = 1, last
+		limit = 1
 		a.ID = "missing:" + a.Time.UTC().Format("2006-01-02T15:04:05")
 	}
 
@@ -134,5 +134,6 @@ func (a *Alarm) isReleasedBy(d *ledger.Day) bool {
 		return false
 	}
 	_, whole := d.Acceptances[d.ID]
-	return a.Level != reconcile.Proven || (whole && d.Checked.After(a.Seen))
+	shown := d.Checked.After(a.Seen) || slices.ContainsFunc(d.Listed(), func(f ledger.Finding) bool { return f.ID == a.ID })
+	return a.Level != reconcile.Proven || (whole && shown)
 }

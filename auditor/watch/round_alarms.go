@@ -84,11 +84,25 @@ func (r *round) add(list *listing, f *reconcile.Finding) {
 			a.Level, r.holes[a.Who] = reconcile.LinesMissing, latest(last, at)
 		}
 
+		last := latest(at, f.Last)
+		if a.Level == reconcile.LinesMissing {
+			a.Last = last
+			r.skipEnded(&a)
+		}
 		r.inherit(&a)
 		waited := r.now.Sub(latest(a.Seen, at)).Round(time.Second) >= grace
 		a.Raised = a.Raised || level == reconcile.Proven || waited
 		if !r.isEnded(&a) {
-			list.add(&a, latest(at, f.Last))
+			list.add(&a, last)
+		}
+	}
+}
+
+// skipEnded makes a hole begin after the part that a person has accepted, if it lasts longer.
+func (r *round) skipEnded(a *Alarm) {
+	for i := range r.ended {
+		if e := &r.ended[i]; e.covers(a) && a.Last.After(e.Last) {
+			a.Time = e.Last.Add(time.Second) // which gives it another ID
 		}
 	}
 }
@@ -97,7 +111,7 @@ func (r *round) add(list *listing, f *reconcile.Finding) {
 func (r *round) inherit(a *Alarm) {
 	for i := range r.previous {
 		old := &r.previous[i]
-		if old.isAbout(a) || old.spans(a) {
+		if old.isAbout(a) || old.spans(a) || a.spans(old) {
 			a.Seen = earliest(a.Seen, old.Seen)
 		}
 		if old.isAbout(a) {

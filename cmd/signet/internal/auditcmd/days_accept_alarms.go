@@ -66,7 +66,7 @@ func (g *givenAlarms) end(cmd *cobra.Command, a reconcile.Acceptance) error {
 		return nil
 	}
 	if err := g.state.End(g.dir, g.alarms, a, time.Now()); err != nil {
-		return fmt.Errorf("nothing was accepted, because the alarms cannot be ended: %w", err)
+		return fmt.Errorf("ending the alarms: %w", err)
 	}
 
 	t := cli.NewTable(cmd.OutOrStdout())
@@ -96,15 +96,12 @@ func confirmAlarms(cmd *cobra.Command, cfg *config.Config, ids []string) ([]reco
 	return slices.DeleteFunc(result.Accepted, func(f reconcile.Finding) bool { return mustWait[f.RequestID] }), nil
 }
 
-// noteUnaccepted names the alarms that have ended although scopes does not accept them.
-func (g *givenAlarms) noteUnaccepted(cmd *cobra.Command, scopes []reconcile.Scope) {
-	var ids []string
+// without returns the printable IDs of the alarms that scopes does not accept.
+func (g *givenAlarms) without(scopes []reconcile.Scope) (ids []string) {
 	for _, a := range g.alarms {
 		if !slices.ContainsFunc(scopes, func(s reconcile.Scope) bool { return s.ID == a.ID }) {
 			ids = append(ids, cli.Sanitize(a.ID))
 		}
 	}
-	if len(ids) > 0 {
-		cli.LabelNote.Printf(cmd, "not added to the accept file, so the nightly job may still report: %s", strings.Join(ids, ", "))
-	}
+	return ids
 }

@@ -78,6 +78,9 @@ func runStatus(cmd *cobra.Command, configPath string, format cli.Format) error {
 	days, daysErr := loadDays(cfg.Auditor.Results, cfg.Auditor.Since, now) // must not hide an alarm
 
 	s := statusOf(state, days, now)
+	if since := cfg.Auditor.Since; since.After(now) {
+		s.Problems = append(s.Problems, "the watch ignores everything before "+cli.Time(since)+", which is auditor.since")
+	}
 	if err := format.Show(cmd, s, s.write); err != nil {
 		return err
 	}
@@ -148,7 +151,7 @@ func watchProblems(s *watch.State) (problems []string) {
 		problems = append(problems, "the last round failed: "+s.Error)
 	}
 	if s.LoginError != "" {
-		problems = append(problems, "the watch cannot query Vault, so some changes wait for the nightly job: "+s.LoginError)
+		problems = append(problems, "the watch cannot hash values, so some changes wait for the nightly job: "+s.LoginError)
 	}
 	return problems
 }

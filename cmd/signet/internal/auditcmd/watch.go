@@ -3,7 +3,6 @@ package auditcmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,12 +16,12 @@ import (
 
 	"signet/auditor/archive"
 	"signet/auditor/ledger"
+	"signet/auditor/vaultlog"
 	"signet/auditor/watch"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
+	"signet/internal/regularfile"
 	"signet/internal/wait"
-	"signet/vaultkeys/transit"
-	"signet/vaultkeys/vaultapi"
 )
 
 type watchOptions struct {
@@ -82,7 +81,8 @@ func runWatch(cmd *cobra.Command, o *watchOptions) error {
 	if err != nil {
 		return fmt.Errorf("auditor.results: %w", err)
 	}
-	defer lock.Close() //nolint:errcheck // read-only
+	defer lock.Close()                                     //nolint:errcheck // read-only
+	regularfile.CopyOwner(watch.Dir(w.results), w.results) // so that a run by root does not lock out the service
 	if w.state, err = watch.Load(watch.Dir(w.results)); err != nil {
 		return err
 	}
@@ -182,8 +182,8 @@ func (w *watcher) reconcile(o *watchOptions, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if c.Vault != nil {
-		w.requests.Go(func() { w.sendRequest(w.cmd.Context(), c.Vault) })
+	if c.Hasher != nil {
+		w.requests.Go(func() { w.sendRequest(w.cmd.Context(), c.Hasher) })
 	}
 
 	c.Now, c.Since, c.Progress = now, o.defaults.Since, nil
@@ -210,10 +210,9 @@ func (w *watcher) logIn(cfg *config.Config) {
 
 // sendRequest puts a line into Vault's log, so that the log is never silent for an honest reason,
 // even if no replica runs. A round must not wait for it, because Vault may be overloaded.
-func (w *watcher) sendRequest(ctx context.Context, vault transit.ReadWriter) {
+func (w *watcher) sendRequest(ctx context.Context, hasher vaultlog.Hasher) {
 	text := ""
-	_, err := vault.Read(ctx, "auth/token/lookup-self", nil)
-	if err != nil && !errors.Is(err, vaultapi.ErrPermissionDenied) { // a narrow policy may deny it
+	if _, err := hasher.All(ctx, []string{"signet audit watch"}); err != nil {
 		text = err.Error()
 	}
 	w.loginErr.Store(&text)

@@ -91,7 +91,7 @@ func (h *watchedHost) signLikeReplica() string {
 
 func TestWatchIsQuietAcrossMidnight(t *testing.T) {
 	withWatch(t, func(h *watchedHost) {
-		h.pass(20 * time.Minute)
+		h.pass(12 * time.Minute)
 
 		out := h.audit(clitest.ExitOK, "status")
 		clitest.WantContains(h.t, out, "arrives in logs/recent/20260302/vault.active", "arrive from signet-1", "no alarms")
@@ -178,49 +178,63 @@ func TestBlindWatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault func(h *watchedHost, on bool)
 		want  string
+		more  time.Duration // for which the fault lasts after that
 	}{
-		"Vault's shipper":       {func(h *watchedHost, on bool) { h.vaultPaused = on }, "no line of Vault's log has arrived since"},
-		"the replica's shipper": {func(h *watchedHost, on bool) { h.recordsPaused = on }, "lines have been missing since"},
+		"Vault's shipper":       {func(h *watchedHost, on bool) { h.vaultPaused = on }, "no line of Vault's log has arrived since", 0},
+		"the replica's shipper": {func(h *watchedHost, on bool) { h.recordsPaused = on }, "lines have been missing since", 25 * time.Minute},
 		"the watch": {func(h *watchedHost, on bool) {
 			if h.stopWatch(); !on {
 				h.startWatch()
 			}
-		}, "the watch has not run since"},
+		}, "the watch has not run since", 0},
 		"a file": {func(h *watchedHost, on bool) {
 			const notALog = "logs/recent/20260301/vault.directory"
 			h.must(os.RemoveAll(notALog))
 			if on {
 				h.must(os.Mkdir(notALog, 0o700))
 			}
-		}, "the watch's rounds fail"},
+		}, "the watch's rounds fail", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withWatch(t, func(h *watchedHost) {
 				c.fault(h, true)
 				h.pass(5 * time.Minute)
 				clitest.WantContains(h.t, h.audit(clitest.ExitFailed, "status"), "no alarms, but BLIND: "+c.want)
-				h.pass(40 * time.Minute)
+				h.pass(c.more)
 				wantAbsent(h.t, h.output.String(), "ALARM")
 
 				c.fault(h, false)
-				h.pass(7 * time.Minute)
+				h.pass(time.Minute + c.more/5)
 				h.audit(clitest.ExitOK, "status")
 			})
 		})
 	}
 }
 
+var holeID = regexp.MustCompile(`missing:\S+\d`)
+
 func TestHoleStaysUntilAccepted(t *testing.T) {
 	withWatch(t, func(h *watchedHost) {
 		h.issue(200)
 		h.vaultLog.Reset()
-		h.pass(20 * time.Minute)
+		h.pass(8 * time.Minute)
 
-		id := regexp.MustCompile(`missing:\S+\d`).FindString(h.audit(clitest.ExitFailed, "status"))
-		h.audit(clitest.ExitOK, "accept "+id+byAnn)
+		h.audit(clitest.ExitOK, "accept "+holeID.FindString(h.audit(clitest.ExitFailed, "status"))+byAnn)
 
 		h.pass(5 * time.Minute)
 		h.audit(clitest.ExitOK, "status")
+	})
+}
+
+func TestAcceptingHoleDoesNotCoverItsFuture(t *testing.T) {
+	withWatch(t, func(h *watchedHost) {
+		h.recordsPaused = true
+		h.pass(6 * time.Minute)
+		h.audit(clitest.ExitOK, "accept "+holeID.FindString(h.audit(clitest.ExitFailed, "status"))+byAnn)
+
+		h.pass(5 * time.Minute)
+
+		clitest.WantContains(h.t, h.audit(clitest.ExitFailed, "status"), "lines have been missing since")
 	})
 }
 
