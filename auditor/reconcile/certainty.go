@@ -33,7 +33,7 @@ func (f *Finding) Certainty() Certainty {
 		return LinesMissing
 	case f.Path == "" && !f.ConcernsConfiguration(): // a chain, a session or the period as a whole
 		return NeedsHistory
-	case f.Kind == OtherLogin && f.mayBeFormerRole:
+	case f.Kind == OtherLogin && f.mayBeFormerRole, f.mayBeFormerPolicy:
 		return NeedsHistory
 	case !f.Kind.IndicatesMisuse():
 		return Unchecked

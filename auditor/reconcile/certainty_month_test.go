@@ -31,12 +31,11 @@ const wholeDay = 24 * time.Hour
 //
 // Only a soak run replays the month. Other runs replay some hours around a midnight.
 func TestHonestMonth(t *testing.T) {
-	skipIfRace(t)
 	forEachForm(t, func(t *testing.T, form logForm) {
 		length := 150 * time.Minute
 		switch {
 		case !realtest.Soak():
-		case form == unhashedLog && !realtest.Race():
+		case form == unhashedLog:
 			length = 30 * wholeDay
 		default:
 			length = wholeDay

@@ -282,16 +282,7 @@ var slowOutcomes = map[outcome][]string{
 	},
 }
 
-// skipIfRace leaves a replay to the runs without the race detector, except in a soak run.
-func skipIfRace(t *testing.T) {
-	t.Helper()
-	if realtest.Race() && !realtest.Soak() {
-		t.Skip("too slow with the race detector")
-	}
-}
-
 func TestWatchOutcomeOfEachMisuse(t *testing.T) {
-	skipIfRace(t)
 	events, want := maps.Clone(thefts), map[string]outcome{}
 	for name, m := range misuses {
 		events[name] = m.event
@@ -333,7 +324,6 @@ func (p *planted) boundaries() []time.Time {
 }
 
 func TestLegitimateEventsRaiseNoAlarm(t *testing.T) {
-	skipIfRace(t)
 	forEachForm(t, func(t *testing.T, form logForm) {
 		for name, event := range legitimateEvents {
 			p := plant(form, event)
@@ -344,4 +334,25 @@ func TestLegitimateEventsRaiseNoAlarm(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestResentPolicyOfEarlierRingsRaisesNoAlarm(t *testing.T) {
+	w, h := newWorld(hashedLog), newAuditHost(t)
+	h.round(w.now)
+	w.initVault(es) // the configuration has gained a ring since
+	written := w.takeLines("node")
+
+	for range 2 {
+		for _, s := range written {
+			s.arrives = w.now
+			h.pending = append(h.pending, s)
+		}
+		for range 8 {
+			w.advance(roundInterval)
+			w.readKey()
+			h.pending = append(h.pending, w.takeLines("node")...)
+			h.round(w.now)
+		}
+	}
+	expect.Equal(t, "alarms", h.state.Alarms, nil)
 }
