@@ -4,7 +4,7 @@ set -e
 # dpkg passes "configure", and leaves the package unconfigured if this script fails. rpm regards it as installed.
 case ${1:-} in
 configure) finish='dpkg --configure signet' ;;
-*) finish='systemctl try-restart signet signet-keeper' ;;
+*) finish='systemctl try-restart signet signet-keeper signet-audit-watch' ;;
 esac
 
 # A check writes to this file, because `systemd-run --pipe` would need D-Bus.
@@ -47,7 +47,14 @@ if [ -z "$root" ] && [ -d /run/systemd/system ]; then
 	if systemctl is-active --quiet signet-keeper.service; then
 		run_as signet-keeper.service /usr/bin/signet keeper --check $config || keep signet-keeper.service
 	fi
+	# An alarm or blindness must not stop the upgrade. `audit status` prints its result unless it
+	# cannot read the configuration or the watch's state, in which case the watch would not start.
+	if systemctl is-active --quiet signet-audit-watch.service; then
+		run_as signet-audit-watch.service --property='SuccessExitStatus=1 3' /usr/bin/signet audit status -o json $config || true
+		grep -q '^{' $report || keep signet-audit-watch.service
+	fi
 	rm -f $report
 
-	systemctl try-restart signet.service signet-keeper.service || echo "signet: restart failed; see systemctl status signet" >&2
+	systemctl try-restart signet.service signet-keeper.service signet-audit-watch.service ||
+		echo "signet: restart failed; see systemctl status 'signet*'" >&2
 fi

@@ -19,6 +19,7 @@ tmpfiles() { :; }
 signet() {
 	[ "$as_service" ] || return 0
 	case "$* " in "$COMMAND "*) echo "$OUTPUT"; return "$CODE"; esac
+	case "$* " in "audit status -o json "*) echo '{"blind": "no line has arrived"}'; return 1; esac
 }
 systemdrun() {
 	for want in User=signet 'Environment="PASSWORD=a $b"' EnvironmentFile=-/etc/signet/environment; do
@@ -36,7 +37,7 @@ systemctl() {
 	case $1 in
 	show) printf '%s\n' User=signet 'Environment="PASSWORD=a \$b"' 'EnvironmentFiles=/etc/signet/environment (ignore_errors=yes)' ;;
 	is-active) case $ACTIVE in *"$3"*) ;; *) return 3; esac ;;
-	try-restart) echo restarted ;;
+	try-restart) echo "restarted $*" ;;
 	esac
 }
 `
@@ -45,6 +46,7 @@ func TestUpgradeRestartsOnlyAfterChecksPass(t *testing.T) {
 	t.Parallel()
 	const (
 		replica, keeper       = "signet.service", "signet-keeper.service"
+		watch                 = "signet-audit-watch.service"
 		dpkg, rpm             = "configure", "2"
 		dpkgAdvice, rpmAdvice = "dpkg --configure signet", "systemctl try-restart"
 	)
@@ -52,6 +54,7 @@ func TestUpgradeRestartsOnlyAfterChecksPass(t *testing.T) {
 	var (
 		invalid       = result{"serve", "signet.yaml:3: the problem", "3"}
 		invalidKeeper = result{"keeper", "signet.yaml:3: the problem", "3"}
+		invalidWatch  = result{"audit status", "signet.yaml:3: the problem", "1"}
 	)
 
 	for name, c := range map[string]struct {
@@ -65,6 +68,9 @@ func TestUpgradeRestartsOnlyAfterChecksPass(t *testing.T) {
 		"keeper without clients": {arg: dpkg, active: keeper, result: invalid},
 		"invalid keeper":         {arg: dpkg, active: keeper, result: invalidKeeper, wantAdvice: dpkgAdvice},
 		"no keeper":              {arg: dpkg, active: replica, result: invalidKeeper},
+		"blind watch":            {arg: dpkg, active: watch, result: invalid},
+		"invalid watch":          {arg: dpkg, active: watch, result: invalidWatch, wantAdvice: dpkgAdvice},
+		"no watch":               {arg: dpkg, active: replica, result: invalidWatch},
 		"stopped replica":        {arg: dpkg, result: invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -84,7 +90,7 @@ func TestUpgradeRestartsOnlyAfterChecksPass(t *testing.T) {
 
 			valid := c.wantAdvice == ""
 			expect.Equal(t, "succeeded", err == nil, valid)
-			expect.Equal(t, "restarted", strings.Contains(string(out), "restarted"), valid)
+			expect.Equal(t, "restarted", strings.Contains(string(out), "restarted try-restart "+replica+" "+keeper+" "+watch), valid)
 			showed := c.result.output != "" && strings.Contains(string(out), c.result.output)
 			expect.Equal(t, "showed the problem", showed, !valid)
 			if !strings.Contains(string(out), c.wantAdvice) {

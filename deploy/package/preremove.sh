@@ -4,7 +4,7 @@ set -e
 case $1 in
 remove | 0)
 	if [ -z "${DPKG_ROOT:-}" ] && [ -d /run/systemd/system ]; then
-		systemctl disable --now signet.service signet-keeper.service signet-audit-reconcile.timer
+		systemctl disable --now signet.service signet-keeper.service signet-audit-reconcile.timer signet-audit-watch.service
 	fi
 	;;
 esac

@@ -1,15 +1,17 @@
 package package_test
 
 import (
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"signet/testutil"
 )
 
-// install.sh derives the keeper's unit from signet.service, and copies the sandbox to the unit
-// for reconciliation.
+// install.sh derives the keeper's unit from signet.service, and copies the sandbox to the
+// audit's units.
 func TestUnitSettings(t *testing.T) {
 	t.Parallel()
 	unit := string(testutil.ReadFile(t, "signet.service"))
@@ -40,6 +42,32 @@ func TestJournaldKeepsTheAuditsVerdict(t *testing.T) {
 	unit := testutil.ReadFile(t, "signet-audit-reconcile.service")
 	if !regexp.MustCompile(`(?m)^LogRateLimitIntervalSec=1us$`).Match(unit) {
 		t.Error("the unit does not disable journald's rate limit")
+	}
+}
+
+// The watch must read the job's logs with the job's credentials.
+func TestWatchRunsLikeTheJob(t *testing.T) {
+	t.Parallel()
+	job, watch := testutil.ReadFile(t, "signet-audit-reconcile.service"), string(testutil.ReadFile(t, "signet-audit-watch.service"))
+	for _, setting := range regexp.MustCompile(`(?m)^(User|Group|State\w+|EnvironmentFile|ExecStart)=.*`).FindAllString(string(job), -1) {
+		if want := strings.Replace(setting, "audit days", "audit watch", 1); !strings.Contains(watch, "\n"+want) {
+			t.Errorf("the watch's unit lacks %s", want)
+		}
+	}
+}
+
+func TestRemovalStopsEveryUnitThatCanBeEnabled(t *testing.T) {
+	t.Parallel()
+	disabled := strings.Fields(regexp.MustCompile(`systemctl disable --now .*`).FindString(string(testutil.ReadFile(t, "preremove.sh"))))
+	units, err := filepath.Glob("signet*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	startsAtBoot := regexp.MustCompile(`(?m)^WantedBy=.*\.target$`)
+	for _, unit := range units {
+		if startsAtBoot.Match(testutil.ReadFile(t, unit)) && !slices.Contains(disabled, unit) {
+			t.Errorf("preremove.sh leaves %s running", unit)
+		}
 	}
 }
 

@@ -15,11 +15,14 @@ func TestInstalledUnits(t *testing.T) {
 		"signet.service":                 {noDevices, noRateLimit},
 		"signet-keeper.service":          {noDevices, noRateLimit},
 		"signet-audit-reconcile.service": {noDevices, "StateDirectory=signet-audit"},
+		"signet-audit-watch.service":     {noDevices, "Restart=always", "SyslogIdentifier=signet-audit-watch"},
 	} {
 		unit := h.read("usr/lib/systemd/system/" + name)
 		t.Run(name, func(t *testing.T) {
+			_, service, _ := strings.Cut(unit, "\n[Service]")
+			service, _, _ = strings.Cut(service, "\n[")
 			for _, setting := range settings {
-				if !strings.Contains(unit, "\n"+setting+"\n") {
+				if !strings.Contains(service, "\n"+setting+"\n") {
 					t.Errorf("the unit lacks %s", setting)
 				}
 			}
