@@ -22,7 +22,7 @@ func TestAlgorithmFlags(t *testing.T) {
 		"-algorithm ES384 -rsa-bits 3072":        "does not apply to ES384",
 	} {
 		cfg, err := FromArgs(strings.Fields(args), io.Discard, io.Discard)
-		got := signetYAML(addresses{}, cfg.Algorithms, cfg.RSABits, "")
+		got := signetYAML(addresses{}, cfg.Algorithms, cfg.RSABits, "", "")
 		if err != nil {
 			got = err.Error()
 		}

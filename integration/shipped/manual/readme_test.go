@@ -17,7 +17,7 @@ func TestREADME(t *testing.T) {
 	tutorial := readTutorial(t)
 	// The tutorial's last step causes a finding, so it follows the audit commands, and each shell
 	// needs a new devstack.
-	lastStep := tutorial.BlockWith(t, "transit/sign")
+	lastStep := tutorial.Section(t, "8. Sign without Signet").Commands(t)
 	commands := doctest.Read(t, "README.md").Commands(t) + doctest.Replace(t, tutorial.Name, tutorial.Commands(t), lastStep, "")
 	// The devstack has no audit host and no past days, so flags name its logs.
 	const vaultLog = `--vault-log "$SIGNET_VAULT_LOG"`
@@ -45,7 +45,7 @@ func TestREADME(t *testing.T) {
 			"the trace of a token":              `SIGNED: Vault signed the token`,
 			"the audit report":                  `report\.html: \d+ tokens`,
 			"the ring's key versions":           `signet-es256 +\d +\S{43} +published`,
-			"the unrecorded signature":          `(?s)undeclared_signature: 1.*exit code 3`,
+			"the unrecorded signature":          `(?s)no alarms.*undeclared_signature.*exit code 3.*no alarms`,
 		} {
 			if !regexp.MustCompile(pattern).MatchString(out) {
 				t.Errorf("the README's commands do not show %s (%s):\n%s", what, pattern, out)
