@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ import (
 	"signet/testutil/expect"
 )
 
-// TestRehearsal follows "Rehearse a finding". Exact times replace the guide's minutes.
+// TestRehearsal follows "Start the watch" and "Rehearse a finding".
 func TestRehearsal(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "coreutils", "base64")
@@ -30,6 +31,7 @@ func TestRehearsal(t *testing.T) {
 	})
 	auditHost := newAuditHost(t, stack)
 	byRole := logInAsAdministrator(t, stack.Vault)
+	watch := startWatch(t, auditHost)
 	// mark returns the time, and extends both logs beyond it.
 	mark := func(t *testing.T) string {
 		t.Helper()
@@ -56,27 +58,62 @@ func TestRehearsal(t *testing.T) {
 			expect.Equal(t, "status of a second use of the Vault token", status, http.StatusForbidden)
 
 			period := "--since " + since + " --until " + mark(t)
-			reconcile := strings.TrimSpace(section.BlockWith(t, "audit reconcile", "--since 15m --until 1m", period))
-			screen := auditHost.screen(t, reconcile+` || echo "exit code $?"`)
+			showStatus := strings.TrimSpace(section.BlockWith(t, "audit status")) + ` || echo "exit code $?"`
+			var screen string
+			harness.Eventually(t, time.Minute, "step 2 shows an alarm", func() bool {
+				screen = auditHost.screen(t, showStatus)
+				return strings.Contains(screen, "\nexit code 3\n")
+			})
 
-			wantText(t, "step 2", screen, "\nexit code 3\n")
-			id := regexp.MustCompile(`(?m)^  ID (\S+)$`).FindStringSubmatch(screen)
+			sample := section
+			sample.Text = doctest.Replace(t, section.Name, section.Text,
+				"a manually created Vault token from 10.0.0.17) at", c.sender+" from 127.0.0.1) at...")
+			wantScreen(t, sample, screen)
+			wantWatchMetrics(t, watch)
+			id := regexp.MustCompile(`signet audit accept (\S+)`).FindStringSubmatch(screen)
 			if id == nil {
 				t.Fatalf("step 2 shows no ID:\n%s", screen)
 			}
-			sample := section
-			sample.Text = strings.ReplaceAll(doctest.Replace(t, section.Name, section.Text,
-				"a manually created Vault token from 10.0.0.17", c.sender+" from 127.0.0.1",
-				"update transit/sign/signet-es256", "update transit/"+c.path,
-			), "c924b1f6-f7e1-02a5-d590-a9a4441d1d3e", id[1])
-			wantScreen(t, sample, screen)
 
-			auditHost.run(t, section.BlockWith(t, "FINDING_ID", "FINDING_ID", id[1]))
+			auditHost.run(t, section.BlockWith(t, "ALARM_ID", "ALARM_ID", id[1]))
 
-			wantText(t, "step 2 after step 3", auditHost.screen(t, reconcile), "\nno findings\n")
+			wantText(t, "step 2 after step 3", auditHost.screen(t, showStatus), "\nno alarms; ")
+			wantText(t, "a reconciliation", auditHost.screen(t, "signet audit reconcile "+period), "\nno findings\n")
 			wantText(t, "the report", auditHost.run(t, "signet audit report --reconcile --out report.html "+period), "To review")
 		})
 	}
+}
+
+// startWatch runs the packaged unit's command with the guide's flags, and returns its metrics' server.
+func startWatch(t *testing.T, host terminal) *harness.Signet {
+	t.Helper()
+	address := harness.FreeAddr(t)
+	host.run(t, doctest.Read(t, "docs/audit/hosts.md").BlockWith(t, "WATCH_FLAGS", ":9095", address, "sudo tee /etc/signet/", "tee "))
+	unit := doctest.Read(t, "deploy/package/signet-audit-watch.service")
+	command := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/(.*)`).FindStringSubmatch(unit.Text)[1]
+
+	// The watch must tolerate the job's --max-days.
+	host.env = append(slices.Clip(host.env), "FLAGS=--max-days 3 --every 1s", "WATCH_FLAGS="+host.run(t, `. ./watch; printf %s "$WATCH_FLAGS"`))
+	child := host.start(t, doctest.Replace(t, unit.Name, command, "/etc/signet/", ""))
+	harness.Eventually(t, time.Minute, "the watch has started", func() bool {
+		if child.Exited() {
+			t.Fatalf("the watch exited:\n%s", child.Log())
+		}
+		return strings.Contains(child.Log(), "watching the logs")
+	})
+	return &harness.Signet{OpsURL: "http://" + address}
+}
+
+// wantWatchMetrics checks that a watch with an alarm serves the metrics that the manual lists.
+func wantWatchMetrics(t *testing.T, watch *harness.Signet) {
+	t.Helper()
+	names := func(text string) []string {
+		all := regexp.MustCompile(`signet_\w+`).FindAllString(text, -1)
+		slices.Sort(all)
+		return slices.Compact(all)
+	}
+	documented := doctest.Read(t, "docs/reference/metrics.md").Section(t, "Audit watch").Text
+	expect.Equal(t, "the watch's metrics", names(watch.Ops(t, "/metrics")), names(documented))
 }
 
 // A JWS signing input has a period, so a signature over a text without one completes no token.
@@ -103,7 +140,7 @@ func newAuditHost(t *testing.T, stack *harness.Stack) terminal {
 	first.run(t, "signet init --dir . --for auditor | tar -xm -C '"+host.dir+"'")
 
 	path := filepath.Join(host.dir, "signet.yaml")
-	config := string(testutil.ReadFile(t, path))
+	config := regexp.MustCompile(`(?m)^  since: .*\n`).ReplaceAllString(string(testutil.ReadFile(t, path)), "") // it is minutes away
 	testutil.WriteFile(t, path, doctest.Replace(t, path, config, "/srv/logs", "logs", "/var/lib/signet-audit", "results"))
 	for _, day := range []time.Time{time.Now(), time.Now().Add(24 * time.Hour)} { // the test may run at midnight
 		dir := "logs/recent/" + day.UTC().Format("20060102")
