@@ -279,7 +279,7 @@ func (s *ownerSite) resolveFailedNight(t *testing.T, day time.Time, forged, evid
 sed -i 's/^  since: .*/  since: `+date+`T00:00:00Z/' /etc/signet/signet.yaml
 printf 'FLAGS="`+until+`"' > /etc/signet/reconcile
 printf '# no newline' > /etc/signet/accepted`, "DAY="+day.Format(dayDirectory), "LINES="+evidence).Want(t, 0)
-	s.run(t, auditHost, s.guide.BlockWith(t, "enable --now")).Want(t, 0)
+	s.run(t, auditHost, s.guide.BlockWith(t, "signet-audit-reconcile.timer")).Want(t, 0)
 
 	list := s.auditing.BlockWith(t, "--max-days 0", "\n", " "+until)
 	s.runUnit(t, "").Want(t, exitFindings)
