@@ -266,7 +266,7 @@ func (s *ownerSite) acceptFinding(t *testing.T, period string) string {
 
 func (s *ownerSite) accept(t *testing.T, id, reason string) {
 	t.Helper()
-	s.run(t, auditHost, s.auditing.BlockWith(t, "audit accept", "FINDING_ID", id, "REASON", reason), "SUDO_USER=Ada").Want(t, 0)
+	s.run(t, auditHost, s.auditing.BlockWith(t, "FINDING_ID", "FINDING_ID", id, "REASON", reason), "SUDO_USER=Ada").Want(t, 0)
 }
 
 // resolveFailedNight enables the schedule, and closes an open day. No day has ended since the test
