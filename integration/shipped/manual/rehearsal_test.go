@@ -140,7 +140,7 @@ func newAuditHost(t *testing.T, stack *harness.Stack) terminal {
 	first.run(t, "signet init --dir . --for auditor | tar -xm -C '"+host.dir+"'")
 
 	path := filepath.Join(host.dir, "signet.yaml")
-	config := regexp.MustCompile(`(?m)^  since: .*\n`).ReplaceAllString(string(testutil.ReadFile(t, path)), "") // it is minutes away
+	config := string(testutil.ReadFile(t, path))
 	testutil.WriteFile(t, path, doctest.Replace(t, path, config, "/srv/logs", "logs", "/var/lib/signet-audit", "results"))
 	for _, day := range []time.Time{time.Now(), time.Now().Add(24 * time.Hour)} { // the test may run at midnight
 		dir := "logs/recent/" + day.UTC().Format("20060102")
