@@ -19,7 +19,7 @@ data:
         - name: tail
           # NAMESPACE_POD_UID/CONTAINER. The last * finds a file that was rotated while the shipper was down.
           path: /var/log/pods/signet_signet-*/signet/*.log*
-          exclude_path: "*.gz,*.tmp,*-audit-reconcile-*,*_signet-check-*" # the Jobs print no records
+          exclude_path: "*.gz,*.tmp,*-audit-reconcile-*,*-audit-watch-*,*_signet-check-*" # these pods print no records
           rotate_wait: 3650d # follow a rotated file until it is deleted, or it would be sent again
           tag_regex: ^/var/log/pods/[^_]+_(?<pod>[^_]+)_
           tag: <pod>

@@ -181,6 +181,7 @@ func TestAuditScriptSelectsCommand(t *testing.T) {
 		{"reconcile --since 15m --until 1m", "^reconcile --since 15m --until 1m 3$"},
 		{"reconcile --month 2026-11", "^reconcile --month 2026-11 3$"},
 		{"check --wait 1m", "^check --wait 1m 3$"},
+		{"status -o json", "^status -o json 3$"},
 		{"accept ID --by alice", "^accept ID --by alice 3$"},
 	} {
 		t.Run(c.args, func(t *testing.T) {

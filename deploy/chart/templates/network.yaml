@@ -55,7 +55,7 @@ spec:
       {{- end }}
     {{- end }}
     {{- with .Values.networkPolicy.metricsFrom }}
-    - ports: [{port: ops}]
+    - ports: [{port: ops}{{ if ($.Values.reconcile).watch }}, {port: watch}{{ end }}]
       from:
         {{- toYaml . | nindent 8 }}
     {{- end }}
