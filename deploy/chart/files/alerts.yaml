@@ -533,3 +533,48 @@ groups:
           summary: 'Audit log reconciliation has not run for 26 hours'
           description: 'Any use of the keys outside Signet will go undetected until the job runs.'
           runbook: docs/operate/alerts.md#signetreconcilemissing
+  # These alerts cover `signet audit watch`, and never fire where no watch has run. Give the watch a
+  # job label of its own, because SignetReplicaDown takes every target of the replicas' job for a replica.
+  #
+  # The clause with ALERTS keeps an alert firing while the watch reports no metrics. It lets go once
+  # the watch has been silent for a day and Prometheus no longer has its target.
+  - name: Audit watch
+    rules:
+      - alert: SignetAuditMisuse
+        expr: |
+          group by (namespace, job, kind, sender) (
+            signet_audit_alarms{level="misuse"}
+            or ALERTS{alertname="SignetAuditMisuse"}
+              unless on (namespace, job) signet_audit_watched_until_timestamp_seconds
+              and on (namespace, job) (up == 0 or last_over_time(signet_audit_watched_until_timestamp_seconds[1d]))
+          )
+        labels: {severity: page}
+        annotations:
+          summary: "Vault's audit log shows misuse by {{ $labels.sender }}: {{ $labels.kind }}"
+          description: 'A key, or the access to it, was used or changed outside Signet. Unless this was planned, tokens may have been forged. Run signet audit status for details.'
+          runbook: docs/operate/alerts.md#signetauditmisuse
+      - alert: SignetAuditUnexplained
+        expr: |
+          group by (namespace, job, kind, sender) (
+            signet_audit_alarms{level="unexplained"}
+            or ALERTS{alertname="SignetAuditUnexplained"}
+              unless on (namespace, job) signet_audit_watched_until_timestamp_seconds
+              and on (namespace, job) (up == 0 or last_over_time(signet_audit_watched_until_timestamp_seconds[1d]))
+          )
+        labels: {severity: page}
+        annotations:
+          summary: 'No issuance record explains a request to Vault by {{ $labels.sender }}: {{ $labels.kind }}'
+          description: "Either a replica's records are not reaching the audit, or an attacker is using a replica's Vault credentials. Run signet audit status for details."
+          runbook: docs/operate/alerts.md#signetauditunexplained
+      # max ignores the older series of a replaced pod.
+      - alert: SignetAuditBlind
+        expr: |
+          time() - max by (namespace, job) (last_over_time(signet_audit_watched_until_timestamp_seconds[1d])) > 900
+          or group by (namespace, job) (ALERTS{alertname="SignetAuditBlind"})
+            unless on (namespace, job) signet_audit_watched_until_timestamp_seconds
+            and on (namespace, job) up == 0
+        labels: {severity: page}
+        annotations:
+          summary: 'The audit watch has been blind for 15 minutes'
+          description: 'The watch has stopped or cannot be scraped, or log lines are not reaching it, so a forged token may raise no alarm. Run signet audit status for details.'
+          runbook: docs/operate/alerts.md#signetauditblind
