@@ -79,7 +79,7 @@ func (g *givenAlarms) end(cmd *cobra.Command, a reconcile.Acceptance) error {
 
 // confirmAlarms returns the findings about those ids that the logs show to be acceptable early.
 func confirmAlarms(cmd *cobra.Command, cfg *config.Config, ids []string) ([]reconcile.Finding, error) {
-	if len(ids) == 0 || cfg.Auditor.Accept == "" {
+	if a := cfg.Auditor; len(ids) == 0 || a.Accept == "" || a.VaultLog == "" { // as with paths that have no dates
 		return nil, nil
 	}
 	result, err := reconcileAccepting(cmd, cfg, ids, earlyPeriod())

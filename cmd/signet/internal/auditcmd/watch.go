@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,10 +56,12 @@ docs/audit/using.md#respond-to-an-alarm.`,
 	cli.DurationVar(flags, &o.every, "every", 30*time.Second, "time between rounds, up to 30s")
 	flags.StringVar(&o.listen, "listen", "127.0.0.1:9095", "`address` for /metrics, or off")
 
-	// These concern whole days. The watch ignores them, so that it can take the job's flags.
+	// The watch ignores these, so that it can take the job's flags.
 	flags.Int("max-days", 0, "")
 	flags.String("until", "", "")
-	for _, name := range []string{"max-days", "until", "seen", "replicas"} {
+	flags.Bool("all", false, "")
+	flags.StringP("output", "o", "", "")
+	for _, name := range []string{"max-days", "until", "all", "output", "seen", "replicas"} {
 		flags.Lookup(name).Hidden = true
 	}
 	return cmd
@@ -220,7 +221,15 @@ func (w *watcher) sendRequest(ctx context.Context, hasher vaultlog.Hasher) {
 
 // currentFiles returns a log's files of yesterday and today, given its setting and its flags.
 func currentFiles(now time.Time, setting string, flags []string) (all []string, err error) {
-	for _, pattern := range slices.DeleteFunc(append([]string{setting}, flags...), func(p string) bool { return p == "" }) {
+	for _, pattern := range append([]string{setting}, flags...) {
+		switch {
+		case pattern == "":
+			continue
+		case cli.Exists(pattern): // a name may have a pattern's characters
+			all = append(all, pattern)
+			continue
+		}
+
 		files, err := archive.Pattern(pattern).Recent(oneDay, now)
 		if err := cmp.Or(err, archive.Pattern(pattern).CheckUndated()); err != nil {
 			return nil, err

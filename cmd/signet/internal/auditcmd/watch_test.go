@@ -305,7 +305,7 @@ func TestWatchIgnoresWhatPrecedesIt(t *testing.T) {
 
 		h.signAs(administrator)
 		h.pass(10 * time.Second)
-		h.startWatch("--max-days", "3") // a flag of the job
+		h.startWatch("--max-days", "3", "--all", "-o", "json") // the job's flags
 		h.pass(time.Minute)
 		h.audit(clitest.ExitOK, "status")
 
