@@ -95,7 +95,8 @@ type round struct {
 	unsettled time.Time // later requests have yet to be evaluated
 	since     time.Time // begins the period, which includes the alarms that are due
 
-	previous []Alarm // the alarms that the round evaluates again
+	previous  []Alarm                        // the alarms that the round evaluates again
+	sightings map[string]*reconcile.Sighting // of the alarms that page
 	// holes holds the last missing line of each sender whose lines went missing before the period.
 	holes map[string]time.Time
 }

@@ -27,14 +27,14 @@ func (r *round) addProven(result *reconcile.Result) {
 // updateAlarms replaces the alarms of the period with those that result shows.
 func (r *round) updateAlarms(result *reconcile.Result) {
 	list := listing{groups: map[group][]int{}}
-	r.holes = map[string]time.Time{}
+	r.holes, r.sightings = map[string]time.Time{}, result.Sightings
 	for _, a := range r.Alarms {
 		switch {
 		case a.Level == reconcile.Proven || a.From.Before(r.since):
 			if a.Level == reconcile.LinesMissing {
 				r.holes[a.Who] = a.Last
 			}
-		case a.Pages() && reconcile.IsRequestID(a.ID) && !result.Sightings[a.ID].Logged:
+		case a.Pages() && reconcile.IsRequestID(a.ID) && !r.sightings[a.ID].Logged:
 			a.Level = reconcile.Proven
 			a.Description += "; the request has since disappeared from Vault's log"
 		default:
@@ -117,8 +117,11 @@ func (r *round) inherit(a *Alarm) {
 		if old.isAbout(a) {
 			a.From = old.From
 		}
+		if old.ID != a.ID || !old.Pages() || a.Level == reconcile.Proven {
+			continue
+		}
 		// Only the record explains a request. A replica that starts later merely might have sent it.
-		if old.ID == a.ID && old.Pages() && a.Level != reconcile.Proven {
+		if a.Level == old.Level || !r.sightings[a.ID].Recorded {
 			*a = *old
 			a.Checked, a.Last = r.now, time.Time{}
 			return
