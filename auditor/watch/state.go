@@ -151,7 +151,8 @@ func read(dir, name string, value any) error {
 }
 
 func damaged(dir, name string, cause error) error {
-	return fmt.Errorf("%s is damaged: %w; move it away and restart the watch, which then forgets what the file held", filepath.Join(dir, name), cause)
+	return fmt.Errorf("%s is damaged: %w; move it away and restart the watch, which then forgets what the file held; "+
+		"check the time before the restart with `signet audit reconcile --since 24h --until 1m`", filepath.Join(dir, name), cause)
 }
 
 func write(dir, name string, value any) error {

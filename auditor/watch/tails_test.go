@@ -36,8 +36,8 @@ func (d *logDir) path(name string) string { return filepath.Join(d.dir, name) }
 
 func (d *logDir) write(name, text string) { testutil.WriteFile(d.t, d.path(name), text) }
 
-func (d *logDir) append(name, text string) {
-	d.write(name, string(testutil.ReadFile(d.t, d.path(name)))+text)
+func (d *logDir) append(text string) {
+	d.write("log", string(testutil.ReadFile(d.t, d.path("log")))+text)
 }
 
 func (d *logDir) rename(from, to string) { d.must(os.Rename(d.path(from), d.path(to))) }
@@ -84,16 +84,16 @@ func TestOnlyNewLinesAreRead(t *testing.T) {
 		want   string
 	}{
 		"unchanged":       {func(*logDir) {}, ""},
-		"appended":        {func(d *logDir) { d.append("log", "c\n") }, "c\n"},
-		"unfinished line": {func(d *logDir) { d.append("log", "c\nd") }, "c\n"},
+		"appended":        {func(d *logDir) { d.append("c\n") }, "c\n"},
+		"unfinished line": {func(d *logDir) { d.append("c\nd") }, "c\n"},
 		"line finished later": {func(d *logDir) {
-			d.append("log", "c")
+			d.append("c")
 			d.round()
-			d.append("log", "d\n")
+			d.append("d\n")
 		}, "cd\n"},
 		"another file": {func(d *logDir) { d.write("next", "c\n") }, "c\n"},
 		"renamed": {func(d *logDir) {
-			d.append("log", "c\n")
+			d.append("c\n")
 			d.rename("log", "log.1")
 			d.write("log", "d\ne\nf\n")
 		}, "d\ne\nf\nc\n"},
@@ -110,7 +110,7 @@ func TestOnlyNewLinesAreRead(t *testing.T) {
 		"sent again to another file": {func(d *logDir) { d.write("next", "a\nc\nd\n") }, "a\nc\nd\n"},
 		"compressed":                 {func(d *logDir) { d.compress("log") }, ""},
 		"compressed with new lines": {func(d *logDir) {
-			d.append("log", "c\n")
+			d.append("c\n")
 			d.must(os.Chtimes(d.path("log"), time.Time{}, d.now))
 			d.compress("log")
 		}, "c\n"},
@@ -150,7 +150,7 @@ func TestMarksDoNotAccumulate(t *testing.T) {
 	d := &logDir{t: t, dir: t.TempDir(), now: time.Now()}
 	d.write("log", "")
 	for range 10 {
-		d.append("log", "a\n")
+		d.append("a\n")
 		d.now = d.now.Add(Reach / 2)
 		d.round()
 	}

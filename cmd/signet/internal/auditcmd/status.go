@@ -18,8 +18,6 @@ import (
 	"signet/internal/shellword"
 )
 
-const alarmGuide = "docs/audit/using.md#respond-to-an-alarm"
-
 func newStatusCommand() *cobra.Command {
 	var configPath string
 	var format cli.Format
@@ -30,8 +28,9 @@ func newStatusCommand() *cobra.Command {
 their next steps, and the days that the nightly job has left open. The command reads
 only auditor.results.
 
-The exit code is 3 if there is an alarm, 1 if the watch is blind or has stopped, and
-otherwise 0. Only the nightly job shows that a day is clean.`,
+The exit code is 3 if there is an alarm, 1 if the watch is blind, and otherwise 0. A watch
+that stops counts as blind within five minutes. Only the nightly job shows that a day is
+clean.`,
 		Example: `  signet audit status`,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return runStatus(cmd, configPath, format) },
 	}
@@ -88,7 +87,7 @@ func runStatus(cmd *cobra.Command, configPath string, format cli.Format) error {
 	case len(state.Paging()) > 0:
 		return errors.Join(daysErr, cli.ErrFound)
 	case s.Blind != "":
-		return errors.Join(daysErr, errors.New("the watch is blind; see "+alarmGuide))
+		return errors.Join(daysErr, errors.New("the watch is blind; see docs/operate/alerts.md#signetauditblind"))
 	}
 	return daysErr
 }
@@ -138,6 +137,8 @@ func whyBlind(s *watch.State, now time.Time) string {
 		return "the watch has not run since " + cli.Time(s.Ran)
 	case s.Error != "" && now.Sub(s.Heard) > watch.MaxLag:
 		return "the watch's rounds fail"
+	case len(s.VaultLog) == 0:
+		return "no current file matches auditor.vault_log or --vault-log"
 	case s.Heard.IsZero():
 		return "no line of Vault's log has arrived"
 	case now.Sub(s.Heard) > watch.MaxLag:

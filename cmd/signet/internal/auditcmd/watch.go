@@ -92,7 +92,7 @@ func runWatch(cmd *cobra.Command, o *watchOptions) error {
 	metrics.set(w.state, nil)
 	stop, err := metrics.serve(cmd.Context(), o.listen)
 	if err != nil {
-		return fmt.Errorf("--listen: %w", err)
+		return fmt.Errorf("--listen: %w; use a free HOST:PORT, or off", err)
 	}
 	defer stop()
 
