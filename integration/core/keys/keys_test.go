@@ -152,10 +152,29 @@ func TestKeysRevoke(t *testing.T) {
 func TestKeysRevokeAllConcurrently(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t)
-	var wg sync.WaitGroup
+	var wg, reading sync.WaitGroup
 	var results [3]harness.Result
+	reading.Add(len(results))
 	for i := range results {
-		wg.Go(func() { results[i] = o.keys(t, "revoke", "--all", "--yes") })
+		// No key changes until every command has read the last ring. A command that starts later
+		// rightly revokes the new versions too.
+		hasRead := sync.OnceFunc(reading.Done)
+		address := testutil.Intercept(t, o.vault.Addr, func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+			if strings.HasSuffix(r.URL.Path, "/rotate") {
+				reading.Wait()
+			}
+			forward.ServeHTTP(w, r)
+			if strings.HasSuffix(r.URL.Path, "/keys/"+hsRing) {
+				hasRead()
+			}
+		})
+		each := *o
+		each.config = fmt.Sprintf("%s.%d", o.config, i)
+		testutil.WriteFile(t, each.config, strings.Replace(string(testutil.ReadFile(t, o.config)), o.vault.Addr, address, 1))
+		wg.Go(func() {
+			defer hasRead()
+			results[i] = each.keys(t, "revoke", "--all", "--yes")
+		})
 	}
 	wg.Wait()
 	for _, result := range results {
