@@ -123,8 +123,9 @@ func TestScriptsGetNoNewLinesOnStderr(t *testing.T) {
 		t.Run(l.line, func(t *testing.T) { s.check(t, l) })
 	}
 
-	// The keeper's stderr is its log, and the others use up their input.
-	exempt := []string{"keeper", "audit accept", "vault secret-id unwrap"}
+	// The stderr of the keeper and the watch is their log, `audit status` needs a watch, and the others
+	// use up their input.
+	exempt := []string{"keeper", "audit watch", "audit status", "audit accept", "vault secret-id unwrap"}
 	for _, command := range subcommands(t) {
 		runsCommand := func(l scriptLine) bool { return strings.HasPrefix(l.line+" ", command+" ") }
 		if !slices.Contains(exempt, command) && !slices.ContainsFunc(slices.Concat(linesBesideReplica, linesAfterReplica), runsCommand) {
