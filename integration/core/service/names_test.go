@@ -66,9 +66,9 @@ func TestLongDeploymentIsolation(t *testing.T) {
 // checkAllCommandsRan fails the test if isolationTest does not cover every signet command.
 func checkAllCommandsRan(t *testing.T, deployments ...*deployment) {
 	t.Helper()
-	// The replicas already run the serve command and the keeper. The other exempt commands
-	// use neither Vault nor Redis.
-	exempt := []string{"serve", "keeper", "health", "keys publish", "client access", "client add", "client diff", "client new", "client secret", "client show", "token", "token check", "version"}
+	// The replicas already run the serve command and the keeper. The watch never exits, and selects
+	// requests as `audit days` does. The other exempt commands use neither Vault nor Redis.
+	exempt := []string{"serve", "keeper", "audit watch", "audit status", "health", "keys publish", "client access", "client add", "client diff", "client new", "client secret", "client show", "token", "token check", "version"}
 	for _, command := range subcommands(t) {
 		if slices.Contains(exempt, command) {
 			continue
