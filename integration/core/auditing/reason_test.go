@@ -16,7 +16,7 @@ import (
 	"signet/testutil/realtest"
 )
 
-// TestLongRevocationWithReason revokes a session with --reason, restores it in Redis and
+// TestLongRevocationWithReason revokes a session with --reason, undoes that in both stores and
 // refreshes it. The reason must not keep the auditor from reporting the token.
 func TestLongRevocationWithReason(t *testing.T) {
 	realtest.Long(t)
@@ -31,11 +31,13 @@ func TestLongRevocationWithReason(t *testing.T) {
 	key := "signet:s:" + sid
 	session := stack.Redis.Client.Get(t.Context(), key).Val()
 	o.run(t, "sessions", "revoke", "--sid="+sid, "--reason", sessionReason, "--yes")
+	newInsider(stack, "127.0.0.1").removeFromLog(t, sid)
+	stack.Restart(t, replica) // so that it forgets the revocation
 	waitBeyondMargin(t)
 	if err := stack.Redis.Client.Set(t.Context(), key, session, redis.KeepTTL).Err(); err != nil {
 		t.Fatal(err)
 	}
-	replica.Refresh(t, stack.Demo, refresh).Want(t, http.StatusOK)
+	stack.Signet(0).Refresh(t, stack.Demo, refresh).Want(t, http.StatusOK)
 	o.run(t, "keys", "revoke", "--all", "--reason", keyReason, "--yes")
 
 	log := a.copyLog(t) // copy the log first, so that the records cover every signature in it
