@@ -71,11 +71,12 @@ func TestLongRevocationsOutlastSilentLosses(t *testing.T) {
 	s.wantEnded(t, "after a key-by-key restore", imported)
 	s.wantActive(t, "after a key-by-key restore", true, valid)
 
-	// Without INFO, a new connection is the only sign of a restore, and there is no window.
+	// Without INFO, a restore looks like a connection pool that has grown, so no check waits.
 	n.args = append(n.args, "--user", "default", "on", "nopass", "~*", "&*", "+@all", "-info")
 	servers.restore(t, n, 0)
 	s.revokeAll(t, restored)
 	servers.restore(t, n, 0)
+	s.awaitRejected(t, "after a restore without INFO", restored)
 	s.wantEnded(t, "after a restore without INFO", slices.Concat(restored, imported))
 	s.wantRefreshes(t, true, valid)
 
