@@ -134,12 +134,13 @@ func checkReach(t *testing.T, r siteRevocation, sessions, otherTokens, idTokens 
 				t.Errorf("%v, %s: got revoked = %t, but the manual says %t", v.tokenHolder, what, !works, wantRevoked)
 			}
 		}
-		ended := names(sessions, v.tokenHolder, "")
+		ended, sourceRevoked := names(sessions, v.tokenHolder, ""), false
 		for i, client := range []string{v.client, "agent", "tool"} {
 			h := tokenHolder{v.user, v.login, client}
 			inSession, sessionless := v.sessionChain[i], v.sessionlessChain[i]
 			check("session's token of "+client, s.verifies(inSession, "shop"), ended || names(otherTokens, h, inSession))
-			check("sessionless token of "+client, s.verifies(sessionless, "shop"), names(otherTokens, h, sessionless))
+			sourceRevoked = sourceRevoked || names(otherTokens, h, sessionless) // which reaches the rest of the chain
+			check("sessionless token of "+client, s.verifies(sessionless, "shop"), sourceRevoked)
 		}
 		check("session", s.refresh(v.client, v.session).Error == "", ended)
 		check("ID token", s.exchange(v.client, v.idToken, "").Error == "", names(idTokens, v.tokenHolder, ""))
@@ -171,7 +172,7 @@ func TestDisabledUserLeavesEveryApplication(t *testing.T) {
 func TestLogoutEverywhereReachesAgent(t *testing.T) {
 	t.Parallel()
 	s := newSessionSite(t)
-	s.followAdvice("docs/integrate/token-exchange.md", "Act on behalf of a user")
+	s.change("app", entrySettings{"sessions": "own"})
 	token := s.must(s.exchange("agent", s.issue(false).AccessToken, "")).AccessToken
 	s.must(s.call("app", http.MethodDelete, "/v1/sessions?subject=user:alice", ""))
 	if s.verifies(token, "shop") {

@@ -29,7 +29,7 @@ func runConformance(t *testing.T, open func(t *testing.T) harness) {
 	for _, group := range []map[string]func(*fixture){
 		basicTests, graceTests, unservedTests, lateTests, rollbackTests, concurrencyTests, expiryTests, keyTests, tamperTests,
 		secrecyTests, faultTests, revokeTests, indexTests, listTests, revokedBeforeTests, loginTests, modelTests, guardTests,
-		bindTests,
+		bindTests, historyTests, linkTests,
 	} {
 		for name, test := range group {
 			slots <- struct{}{}

@@ -22,7 +22,7 @@ func TestNarrowListShowsTheEarlierExpiry(t *testing.T) {
 	list := clitest.Program(func() *cobra.Command {
 		return &cobra.Command{RunE: func(cmd *cobra.Command, _ []string) error {
 			table := cli.NewTable(cmd.OutOrStdout())
-			writeSessions(table, refresh.Owner{Subject: "user:alice"}, sessions)
+			writeSessions(table, &selection{owner: refresh.Owner{Subject: "user:alice"}}, sessions)
 			return table.Flush()
 		}}
 	})
