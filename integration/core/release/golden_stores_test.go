@@ -122,7 +122,12 @@ func (f facts) addKey(t *testing.T, client *redis.Client, key string) {
 		}
 	case "zset":
 		for _, z := range client.ZRangeWithScores(ctx, key, 0, -1).Val() {
-			f.add(name+" holds", strconv.Quote(insertPlaceholders(fmt.Sprint(z.Member))))
+			member := fmt.Sprint(z.Member)
+			if z.Score < 0 { // why a session ended: its ID, six bytes and its client
+				f.add(name+" notes", insertPlaceholders(member[:22])+"<6-bytes>"+member[28:])
+				continue
+			}
+			f.add(name+" holds", strconv.Quote(insertPlaceholders(member)))
 			f.add(name+" scores", numberPlaceholder("", z.Score))
 		}
 	case "none":

@@ -1,7 +1,7 @@
 package manual
 
 import (
-	"fmt"
+	"net/http"
 	"net/http"
 	"regexp"
 	"strings"
@@ -73,15 +73,16 @@ func TestOffboardingRunbookForUser(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
 	in := newIncident(t, false)
-	access, _ := in.host.StartSession(t, in.loginService, "user:alice")
-	sid := fmt.Sprint(harness.Claims(t, access)["sid"])
 	section := in.page.Section(t, "Offboarding")
+	const subject = "user:alice@example.com"
+	_, hers := in.host.StartSession(t, in.loginService, subject)
+
+	in.term.run(t, strings.TrimSpace(section.BlockWith(t, "sessions revoke --email"))+" --yes")
+	in.host.Refresh(t, in.loginService, hers).Want(t, http.StatusBadRequest)
+
+	_, withoutAddress := in.host.StartSession(t, in.loginService, "user:alice")
 	section.Text = strings.ReplaceAll(section.Text, "SUBJECT", "user:alice")
-	check := inlineCommand(t, section, "signet sessions list")
-	wantText(t, "the first list", in.term.run(t, check), sid)
-
-	in.term.run(t, inlineCommand(t, section, "signet sessions revoke")+" --yes")
-
-	wantNoText(t, "the second list", in.term.run(t, check), sid)
+	in.term.run(t, inlineCommand(t, section, "signet sessions revoke --subject")+" --yes")
+	in.host.Refresh(t, in.loginService, withoutAddress).Want(t, http.StatusBadRequest)
 	in.checkClients(t, section)
 }
