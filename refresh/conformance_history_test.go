@@ -102,7 +102,7 @@ func firstEndingWins(f *fixture) {
 // Revoking a client that has filled Redis frees the tombstones as soon as before, and adds no key.
 func endingOutlastsSession(f *fixture) {
 	session := newSession()
-	session.Subject, session.ClientID = f.uniqueName("alice"), "0f8fad5b-d9cb-469f-a165-70867728950e"
+	session.Subject, session.ClientID = f.uniqueName("alice"), "spiffe://example.com/namespace/shop/account/login"
 	session.ExpiresAt = f.serverNow().Add(longTime)
 	_, stored := f.createAs(f.t, session)
 	f.becomeOperator()
@@ -121,13 +121,13 @@ func endingOutlastsSession(f *fixture) {
 	}
 
 	f.must(f.harness.Redis.Del(f.ctx(), recordKey(stored.SID)).Err())
-	fates, err := f.store.History(f.ctx(), refresh.Owner{Subject: session.Subject}, 0)
+	fates, err := f.store.History(f.ctx(), refresh.Owner{Subject: session.Subject, ClientID: session.ClientID}, 0)
 	f.must(err)
 	if len(fates) != 1 || fates[0].EndedAt.Before(began) || fates[0].EndedAt.After(f.serverNow()) {
 		f.t.Fatalf("got %v, want one session that ended just now", fates)
 	}
 	expect.Equal(f.t, "fate", fates[0], refresh.Fate{
-		SID: stored.SID, ClientID: session.ClientID, Subject: session.Subject,
+		SID: stored.SID, ClientID: "spiffe://exa...ce/shop/account/login", Subject: session.Subject,
 		CreatedAt: stored.CreatedAt.Truncate(time.Second), EndedAt: fates[0].EndedAt, Ending: new(refresh.EndingOperator),
 	})
 
@@ -174,11 +174,14 @@ func timeoutStoresNothing(f *fixture) {
 // The log has only a revoked-before time. Neither a refresh nor a later command knows more.
 func copiedRevocationHasNoCause(f *fixture) {
 	alice := f.uniqueName("alice")
-	tokens, sids := f.login(alice, 2)
+	tokens, sids := f.login(alice, 3)
 	f.must(f.harness.Redis.Set(f.ctx(), "signet:nu:"+hashTag(alice), f.serverNow().UnixMilli(), longTime).Err())
-	want := map[string]string{sids[0]: "revoked", sids[1]: "revoked"}
+	f.must(f.harness.Redis.Del(f.ctx(), recordKey(sids[2])).Err()) // before the revocation or after it
+	want := map[string]string{sids[0]: "revoked", sids[1]: "revoked", sids[2]: "revoked_or_missing"}
 	expect.Equal(f.t, "endings", f.endings(alice), want)
 
+	f.must(f.harness.Redis.ZRem(f.ctx(), subjectIndex(alice), sids[2]).Err())
+	delete(want, sids[2])
 	f.wantEnding(tokens[0], refresh.EndingRevoked)
 	f.becomeOperator()
 	f.revokeAll(refresh.Owner{Subject: alice}, 0)

@@ -3,7 +3,6 @@ package refresh_test
 import (
 	"context"
 	"crypto/rand"
-	"io"
 	"strings"
 	"sync"
 	"time"
@@ -82,34 +81,25 @@ func sessionNeedsLinks(f *fixture) {
 	f.wantListed(session.Subject, nil)
 }
 
-// A linkHolder holds back the links until the subject's index is written.
-type linkHolder struct {
-	refresh.Pipelined
-
-	indexed func()
-	done    <-chan struct{}
-}
-
-func (h linkHolder) EvalSha(ctx context.Context, sha string, keys []string, args ...any) *redis.Cmd {
-	if keys[0] == subjectIndex(subject) {
-		defer h.indexed()
-	}
-	if strings.HasSuffix(keys[0], ":email") {
-		select {
-		case <-h.done:
-		case <-ctx.Done():
-			return redis.NewCmdResult(nil, io.EOF)
-		}
-	}
-	return h.Pipelined.EvalSha(ctx, sha, keys, args...)
-}
-
-// The links are written beside the indexes, so they add no round trip to a login.
+// The links are written beside the indexes. They neither add a round trip to a login, nor hold up the
+// commands that share one.
 func loginOverlapsLinks(f *fixture) {
-	done := make(chan struct{})
-	f.store.WrapPipelined(func(p refresh.Pipelined) refresh.Pipelined {
-		return linkHolder{Pipelined: p, indexed: sync.OnceFunc(func() { close(done) }), done: done}
+	indexed := make(chan struct{})
+	release := sync.OnceFunc(func() { close(indexed) })
+	f.hooks.intercept("", func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+		const keyArg = 3 // in "EVALSHA digest numkeys key ..."
+		switch key, _ := cmd.Args()[keyArg].(string); {
+		case key == subjectIndex(subject):
+			release()
+		case strings.HasSuffix(key, ":email"):
+			select {
+			case <-indexed:
+			case <-ctx.Done(): // which fails the login
+			}
+		}
+		return next(ctx, cmd)
 	})
+
 	session := newSession()
 	session.Addresses = []string{f.uniqueAddress()}
 	f.createAs(f.t, session)

@@ -22,6 +22,7 @@ const (
 	EndingOperator                 // by a command
 	EndingMissing                  // Redis has no record, so the session timed out or was lost
 	EndingNotAllowed               // the client's entry rejects its refreshes for now
+	EndingCovered                  // it is missing too, but a revocation may have come first
 )
 
 var endingNames = map[Ending]string{
@@ -32,6 +33,7 @@ var endingNames = map[Ending]string{
 	EndingOperator:   "operator",
 	EndingMissing:    "timeout_or_lost",
 	EndingNotAllowed: "not_allowed",
+	EndingCovered:    "revoked_or_missing",
 }
 
 // String returns the ending's name in logs and in JSON.
@@ -93,13 +95,23 @@ func (s *Store) noteEndings(ctx context.Context, ending Ending, sessions ...Sess
 	for i := range sessions {
 		session := &sessions[i]
 		created := encodeUint(session.CreatedAt.Unix(), noteClientStart-noteCreatedStart)
-		note := session.SID + string([]byte{byte(ending)}) + created + session.ClientID
+		note := session.SID + string([]byte{byte(ending)}) + created + abbreviate(session.ClientID)
 		index := s.keyspace.index(Owner{Subject: session.Subject})
 		endedScript.Eval(ctx, pipe, []string{index}, session.SID, note, HistoryPeriod.Milliseconds(), MaxEndings)
 	}
 	if _, err := pipe.Exec(ctx); err != nil {
 		s.cfg.Logger.DebugContext(ctx, "cannot note why a session ended", "error", err)
 	}
+}
+
+// abbreviate shortens a client's ID to what fits in a note. One longer note would make Redis store
+// the whole index in a form that is eight times as large.
+func abbreviate(clientID string) string {
+	const head, tail = 12, 21
+	if len(clientID) <= head+len("...")+tail {
+		return clientID
+	}
+	return clientID[:head] + "..." + clientID[len(clientID)-tail:]
 }
 
 // unnotedTTL returns the TTL of a tombstone that must remember its ending without a note.

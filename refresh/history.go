@@ -25,7 +25,9 @@ type Fate struct {
 // o's client, because its own is unknown.
 func (s *Store) History(ctx context.Context, o Owner, limit int) (fates []Fate, err error) {
 	index := s.keyspace.index(o)
-	foreign := func(f Fate) bool { return o.ClientID != "" && f.ClientID != "" && f.ClientID != o.ClientID }
+	foreign := func(f Fate) bool {
+		return o.ClientID != "" && f.ClientID != "" && abbreviate(f.ClientID) != abbreviate(o.ClientID)
+	}
 	for after := boundaryEntry(maxTime); limit == 0 || len(fates) <= limit; {
 		entries, err := s.entriesAfter(ctx, index, after, MaxLimit)
 		if err != nil {
@@ -35,7 +37,7 @@ func (s *Store) History(ctx context.Context, o Owner, limit int) (fates []Fate, 
 			break
 		}
 
-		found, err := s.fatesOf(ctx, entries)
+		found, err := s.fatesOf(ctx, o.Subject, entries)
 		if err != nil {
 			return nil, err
 		}
@@ -61,10 +63,16 @@ func (s *Store) History(ctx context.Context, o Owner, limit int) (fates []Fate, 
 }
 
 // fatesOf returns the fate of each entry's session.
-func (s *Store) fatesOf(ctx context.Context, entries []entry) ([]Fate, error) {
+func (s *Store) fatesOf(ctx context.Context, subject string, entries []entry) ([]Fate, error) {
 	now, records, err := s.fetch(ctx, sidsOf(entries))
 	if err != nil {
 		return nil, unavailable("reading sessions", err)
+	}
+	// A revocation that came from the log, or the logout of all users, leaves no trace in a session.
+	key := s.keyspace.revokedBefore(Owner{Subject: subject})
+	times, err := s.readRevokedBeforeTimes(ctx, []string{key})
+	if err != nil {
+		return nil, err
 	}
 
 	var fates []Fate
@@ -78,6 +86,8 @@ func (s *Store) fatesOf(ctx context.Context, entries []entry) ([]Fate, error) {
 		ending := EndingMissing
 		if ok && r.revoked {
 			ending = r.ending
+		} else if e.start <= max(times[key], s.cfg.Guard.LogoutAll()) {
+			ending = EndingCovered
 		}
 		fates = append(fates, Fate{SID: e.sid, CreatedAt: inSeconds(e.start), Ending: &ending})
 	}

@@ -38,15 +38,17 @@ func (s *Store) Link(ctx context.Context, subject string, addresses []string, li
 	writes := make([]*wait.Future[any], len(addresses))
 	for i, address := range addresses {
 		writes[i] = wait.Start(func() (any, error) {
-			trace := reqtrace.New(ctx, time.Now())                                                                                            // the request does not wait yet
-			return s.run(trace, linkScript, []string{s.keyspace.links(address)}, subject, (lifetime + HistoryPeriod).Milliseconds()).Result() //nolint:contextcheck // a Trace inherits from ctx
+			// In a shared round trip, it would hold up an exchange's reads while Redis pauses writes.
+			ctx, cancel := s.withTimeout(ctx)
+			defer cancel()
+			return linkScript.Run(ctx, s.cfg.Redis, []string{s.keyspace.links(address)}, subject, (lifetime + HistoryPeriod).Milliseconds()).Result()
 		})
 	}
 
 	return func() (errs error) {
 		defer reqtrace.From(ctx).AddRedisWait(time.Now())
 		for _, write := range writes {
-			_, err := write.Wait(context.WithoutCancel(ctx)) // run has a timeout
+			_, err := write.Wait(context.WithoutCancel(ctx)) // each has a timeout
 			errs = errors.Join(errs, err)
 		}
 		return unavailable("linking an email address", errs)

@@ -1,7 +1,7 @@
 package manual
 
 import (
-	"net/http"
+	"fmt"
 	"net/http"
 	"regexp"
 	"strings"

@@ -28,9 +28,13 @@ func TestRunbooks(t *testing.T) {
 signet client add orders --audience https://api.example.com
 signet vault secret-id new --for app2
 signet vault secret-id new --for app2 --keeper
-curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -H 'Content-Type: application/json' \
-  -d '{"subject": "user:alice", "refresh": true, "label": "stolen laptop"}'
+log_in() {
+  curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -H 'Content-Type: application/json' -d "$1"
+}
+log_in '{"subject": "user:alice@example.com", "refresh": true}'
 `
+	// This session has no address, so it would fail the offboarding if it began before.
+	const theft = `log_in '{"subject": "user:alice", "refresh": true, "label": "stolen laptop"}'` + "\n"
 
 	// The incidents revoke every key, so the JWKS is empty until the replica reads the new one.
 	const awaitNewKey = `curl -fsS --retry 30 --retry-max-time 60 -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/oauth2/token" -d grant_type=client_credentials` + "\n"
@@ -40,6 +44,7 @@ curl -fsS -u "$SIGNET_CLIENT_ID:$SIGNET_CLIENT_SECRET" "$SIGNET_URL/v1/tokens" -
 	commands := doctest.Read(t, "docs/operate/keys.md").Commands(t) + incidents + awaitNewKey + doctest.Read(t, "docs/operate/recovery.md").Section(t, "Restore Vault").Commands(t)
 	commands = strings.NewReplacer(
 		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
+		"--reason HR-77\n", "--reason HR-77\n"+theft,
 		"audit tokens ", "audit tokens --records "+filepath.Join(devstack.Dir, "logs", "issuance.jsonl")+" ", // this is no audit host
 	).Replace(commands)
 

@@ -2,6 +2,7 @@ package manual
 
 import (
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -82,6 +83,15 @@ func TestSessionSamples(t *testing.T) {
 	page := doctest.Read(t, "docs/integrate/sessions.md")
 	login := map[string]any{"subject": "user:alice", "refresh": true, "label": "Firefox"}
 	first := stack.Signet(0).PostJSON(t, "/v1/tokens", stack.Demo, login).String(t, "refresh_token")
+
+	const person = "user:alice@example.com"
+	page.Text = doctest.Replace(t, page.Name, page.Text, "portal  okta:00u4d", "demo  "+person)
+	_, loggedOut := stack.Signet(0).StartSession(t, stack.Demo, person)
+	stack.Signet(0).Post(t, "/oauth2/revoke", stack.Demo, url.Values{"token": {loggedOut}}).Want(t, http.StatusOK)
+	_, reused := stack.Signet(0).StartSession(t, stack.Demo, person)
+	stack.Signet(0).Refresh(t, stack.Demo, stack.Signet(0).Refresh(t, stack.Demo, reused).String(t, "refresh_token"))
+	stack.Signet(0).Refresh(t, stack.Demo, reused).Want(t, http.StatusBadRequest)
+	stack.Signet(0).StartSession(t, stack.Demo, person)
 
 	refreshed := stack.Signet(0).Refresh(t, stack.Demo, first)
 	screen := term.screen(t, doctest.Replace(t, page.Name, page.Commands(t), "revoke", "revoke --yes"))

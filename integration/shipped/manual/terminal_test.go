@@ -101,8 +101,8 @@ func (term terminal) start(t *testing.T, command string) *harness.Child {
 }
 
 var (
-	// exampleIdentifier matches audiences and SPIFFE IDs, which commands never connect to.
-	exampleIdentifier = regexp.MustCompile(`(audience[ =]|"audience": \[")https://[\w.]+|spiffe://[\w.]+`)
+	// exampleIdentifier matches audiences, SPIFFE IDs and email addresses, which commands never connect to.
+	exampleIdentifier = regexp.MustCompile(`(audience[ =]|"audience": \[")https://[\w.]+|spiffe://[\w.]+|alice@example\.com`)
 	exampleTarget     = regexp.MustCompile(`\S*(example\.com|/etc/signet|/var/run)\S*`)
 )
 

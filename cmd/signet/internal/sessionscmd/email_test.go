@@ -62,6 +62,17 @@ func TestRevokeByEmailNamesClientsWithoutAddresses(t *testing.T) {
 	f.sessions(0, "revoke", "--email", address, "--client", "orders", "--yes")
 }
 
+// The person may have a session at a client that this host's file lacks.
+func TestRevokeByEmailDoesNotTrustOutdatedClientsFile(t *testing.T) {
+	f := newSessionsFixture(t)
+	token, _ := f.loginWith(address, "user:alice")
+	clitest.NewReplica(t, f.redis, "a")(staleClients)
+
+	_, stderr := f.sessions(1, "revoke", "--email", address, "--yes")
+	clitest.WantContains(t, stderr, "cannot tell whether the person has another subject")
+	expect.Equal(t, "active", f.isActive(token), false)
+}
+
 func TestEmailFailures(t *testing.T) {
 	f := newSessionsFixture(t)
 	token, _ := f.loginWith(address, "user:alice")
@@ -72,7 +83,7 @@ func TestEmailFailures(t *testing.T) {
 	}{
 		{"revoke --yes --email alcie@example.com", 1, "no recent login is known"},
 		{"list --email alcie@example.com", 1, "no recent login is known"},
-		{"revoke --yes --subject user:" + address, 1, "pass it with --email"},
+		{"revoke --yes --subject user:" + address, 1, "run the command with --email"},
 		{"revoke --yes --email alice", 2, "is not an email address"},
 		{"revoke --yes --subject user:alice --email " + address, 2, "either --email or --subject"},
 		{"revoke --yes --sid 47DEQpj8HBSa-_TImW-5JA --email " + address, 2, "either --sid"},
@@ -82,6 +93,10 @@ func TestEmailFailures(t *testing.T) {
 		clitest.WantContains(t, stderr, test.want)
 	}
 	expect.Equal(t, "active", f.isActive(token), true)
+
+	// That subject may be a login service's, whose tokens without a session have no link.
+	f.sessions(0, "revoke", "--yes", "--email", address)
+	f.sessions(0, "revoke", "--yes", "--subject", "user:"+address)
 
 	f.redis.SetError("LOADING Redis is loading the dataset in memory")
 	_, stderr := f.sessions(1, "revoke", "--email", address, "--yes")

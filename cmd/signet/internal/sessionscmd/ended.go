@@ -15,6 +15,7 @@ var endingTexts = map[refresh.Ending]string{
 	refresh.EndingProvider:   "logged out by the provider",
 	refresh.EndingOperator:   "revoked by an operator",
 	refresh.EndingMissing:    "timed out or was lost",
+	refresh.EndingCovered:    "revoked, timed out or lost",
 	refresh.EndingNotAllowed: "not allowed by its client's entry",
 }
 
@@ -31,7 +32,7 @@ func (s *sessionManager) listEnded(ctx context.Context, sel *selection, limit in
 	slices.SortStableFunc(found, func(a, b refresh.Fate) int { return b.CreatedAt.Compare(a.CreatedAt) })
 	found = firstOf(s, found, limit)
 
-	cli.Notef(s.cmd, "any other session timed out, was lost, or ended over three days ago; a subject keeps its last %d endings", refresh.MaxEndings)
+	cli.Notef(s.cmd, "this list has up to %d endings of the last three days for each subject, and may lack sessions that timed out", refresh.MaxEndings)
 	result := struct {
 		Sessions []refresh.Fate `json:"sessions"`
 	}{found}
