@@ -109,7 +109,7 @@ func TestAccess(t *testing.T) {
 		"": {
 			"OTHER\nadmin - - https://pay - introspect, all sessions\ndeploy ",
 			"orders sha256:ype itself https://pay mail read write -\n",
-			"any user matching user:*, users with a session", "users with a token from https://idp,",
+			"any user matching user:*, users with a session", "users with a token from https://idp (any token),",
 		},
 		"--audience https://pay/":        {"orders sha256:ype itself https://pay read write -\n"},
 		"--audience store":               {`deploy workload of ci (project_id="1", ref_path="main"), workload of cluster (sub="job") itself as bot store - -`},
@@ -183,6 +183,31 @@ func TestAccessByAudience(t *testing.T) {
 		if err := json.Unmarshal([]byte(stdout), &view); err != nil || fmt.Sprint(view.Clients) != want {
 			t.Errorf("%s: got %v, %v; want %s", audience, view.Clients, err, want)
 		}
+	}
+}
+
+func TestAccessShowsWhichUsersAreAdmitted(t *testing.T) {
+	t.Parallel()
+	const treasury, audit = "{issuer: idp, claims: {groups: treasury}}", "{issuer: idp, claims: {groups: audit}}"
+	for name, c := range map[string]struct{ rules, want string }{
+		"all users":     {"{issuer: idp}", `https://idp (any token)`},
+		"one group":     {treasury, `https://idp (groups="treasury")`},
+		"two claims":    {"{issuer: idp, claims: {tid: x, groups: treasury}}", `https://idp (groups="treasury", tid="x")`},
+		"two rules":     {treasury + ", " + audit, `https://idp (groups="audit" or groups="treasury")`},
+		"a wider rule":  {treasury + ", {issuer: idp}", `https://idp (any token or groups="treasury")`},
+		"two providers": {"{issuer: partner}, " + treasury, `https://idp (groups="treasury") or https://partner (any token)`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			entry := "clients: [{id: portal, grants: [token_exchange], audiences: [bank], users: [" + c.rules + "]}]"
+			files := newTree(t).with(shopFile, entry).edit(t, issuersFile, "issuers:\n", "issuers:\n  - {name: partner, issuer: 'https://partner'}\n")
+			args := []string{"access", "--audience", "bank", "--config", files.write(t)}
+			want := "users with a token from " + c.want
+
+			clitest.WantContains(t, runClient(t, clitest.ExitOK, args...), want+" bank ")
+			clitest.WantContains(t, runClient(t, clitest.ExitOK, append(args, "--client", "portal")...), want+" (token_exchange)\n")
+			clitest.WantContains(t, runClient(t, clitest.ExitOK, append(args, "-o", "json")...), fmt.Sprintf(`"subject": %q`, want))
+		})
 	}
 }
 
