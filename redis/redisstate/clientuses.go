@@ -31,10 +31,16 @@ type ClientUse struct {
 // Uses are buffered in memory so that requests never wait for Redis. The buffer is flushed
 // every second, but each credential is written at most once a minute. Otherwise, thousands
 // of busy clients on many replicas would put significant load on Redis.
+//
+// A restore or a failover can lose a use, and its credential would then appear safe to remove.
+// Each minute, a replica therefore sends its recent uses again, so that an idle credential costs
+// no more than a busy one, and no loss has to be detected.
 type ClientUses struct {
 	namespace
 
 	logger *slog.Logger
+
+	flushed map[ClientCredential]ClientUse // within useRetention; only Run accesses it
 
 	mu      sync.Mutex
 	pending map[ClientCredential]ClientUse
@@ -72,6 +78,10 @@ const UseDelay = 1200 * time.Millisecond
 // useBatchSize caps the number of commands in one pipeline.
 const useBatchSize = 500
 
+// useRetention is how long a replica keeps sending a use. It covers the restore of a backup of
+// that age, and keeps removed credentials from accumulating in memory.
+const useRetention = 30 * 24 * time.Hour
+
 // maxUseSkew is the tolerated clock skew. A use whose timestamp is further in the future
 // than this is ignored.
 const maxUseSkew = time.Hour
@@ -86,7 +96,7 @@ return 1`
 const storeUseScript = SetEvenIfFull + `
 -- ARGV: time of use, address, latest plausible time, TTL
 local before = tonumber(string.match(redis.call('GET', KEYS[1]) or '', '^%d+') or '0')
-if before <= tonumber(ARGV[1]) or before > tonumber(ARGV[3]) then
+if before < tonumber(ARGV[1]) or before > tonumber(ARGV[3]) then
   setevenfull(ARGV[1] .. ' ' .. ARGV[2], 'PX', ARGV[4])
 end
 return 1`
@@ -108,17 +118,15 @@ func (u *ClientUses) Run(ctx context.Context) error {
 	}
 
 	const secondsPerMinute = 60
-	var stored map[ClientCredential]bool // flushed during the current minute
+	var stored map[ClientCredential]bool // flushed during the current round
 	var err error
 	for second := 0; ctx.Err() == nil; second++ {
-		newMinute := second%secondsPerMinute == 0
-		if newMinute {
+		if second%secondsPerMinute == 0 || err != nil { // Redis may have lost data
 			stored = map[ClientCredential]bool{}
-		}
-		if newMinute || err != nil { // Redis may have lost the start time, so store it again
-			err = u.storeStartTime(ctx)
-		}
-		if err == nil {
+			if err = u.storeStartTime(ctx); err == nil {
+				err = u.storeAll(ctx, stored)
+			}
+		} else {
 			err = u.store(ctx, stored)
 		}
 		outage.LogChange(ctx, u.logger, err)
@@ -127,13 +135,30 @@ func (u *ClientUses) Run(ctx context.Context) error {
 
 	flushCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
 	defer cancel()
-	outage.LogChange(flushCtx, u.logger, u.store(flushCtx, map[ClientCredential]bool{}))
+	outage.LogChange(flushCtx, u.logger, u.storeAll(flushCtx, map[ClientCredential]bool{}))
 	return nil
 }
 
 func (u *ClientUses) storeStartTime(ctx context.Context) error {
 	err := u.client.Eval(ctx, storeSinceScript, []string{u.sinceKey()}, time.Now().UnixMilli()).Err()
 	return unavailable("storing the time at which client usage tracking began", err)
+}
+
+// storeAll is like store, but also sends the uses that were flushed before. It does not add their
+// credentials to stored, which would delay their next use by up to a minute.
+func (u *ClientUses) storeAll(ctx context.Context, stored map[ClientCredential]bool) error {
+	if err := u.store(ctx, stored); err != nil {
+		return err
+	}
+
+	maps.DeleteFunc(u.flushed, func(_ ClientCredential, use ClientUse) bool { return time.Since(use.At) > useRetention })
+	idle := slices.DeleteFunc(slices.Collect(maps.Keys(u.flushed)), func(c ClientCredential) bool { return stored[c] })
+	for batch := range slices.Chunk(idle, useBatchSize) {
+		if err := u.write(ctx, batch, u.flushed); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // store flushes each pending use whose credential is not in stored, and then adds that
@@ -144,19 +169,17 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 	u.mu.Unlock()
 	maps.DeleteFunc(due, func(c ClientCredential, _ ClientUse) bool { return stored[c] })
 
-	maxTimestamp := time.Now().Add(maxUseSkew).UnixMilli()
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(due)), useBatchSize) {
-		pipeline := u.client.Pipeline()
-		for _, c := range batch {
-			pipeline.Eval(ctx, storeUseScript, []string{u.key(c)}, due[c].At.UnixMilli(), due[c].From, maxTimestamp, usageTTL.Milliseconds())
-		}
-		if _, err := pipeline.Exec(ctx); err != nil {
-			return unavailable("storing client last-use times", err)
+		if err := u.write(ctx, batch, due); err != nil {
+			return err
 		}
 
 		u.mu.Lock()
 		for _, c := range batch {
 			stored[c] = true
+			if c.Credential != "" { // or every configured client would cost a command a minute
+				u.flushed[c] = due[c]
+			}
 			if u.pending[c] == due[c] { // keep a newer use that was recorded during the flush
 				delete(u.pending, c)
 			}
@@ -164,6 +187,17 @@ func (u *ClientUses) store(ctx context.Context, stored map[ClientCredential]bool
 		u.mu.Unlock()
 	}
 	return nil
+}
+
+// write sends the uses of a batch of credentials. Redis keeps a use that is at least as recent.
+func (u *ClientUses) write(ctx context.Context, batch []ClientCredential, uses map[ClientCredential]ClientUse) error {
+	maxTimestamp := time.Now().Add(maxUseSkew).UnixMilli()
+	pipeline := u.client.Pipeline()
+	for _, c := range batch {
+		pipeline.Eval(ctx, storeUseScript, []string{u.key(c)}, uses[c].At.UnixMilli(), uses[c].From, maxTimestamp, usageTTL.Milliseconds())
+	}
+	_, err := pipeline.Exec(ctx)
+	return unavailable("storing client last-use times", err)
 }
 
 // Read returns the last use of each of the given credentials, omitting any that have not

@@ -4,7 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
@@ -13,6 +18,7 @@ import (
 	"signet/redis/redisconn"
 	"signet/redis/redisstate"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 // storeUses triggers the final flush that Run performs at shutdown.
@@ -103,6 +109,91 @@ func TestClientUsesThrottleWrites(t *testing.T) {
 	if err := <-stopped; err != nil || lastUse(t, uses, "c0").From != "again" {
 		t.Errorf("after shutdown: last use = %v, Run error = %v; want the second use and no error", lastUse(t, uses, "c0"), err)
 	}
+}
+
+// sentUses takes the place of Redis, and notes each use that it is sent.
+type sentUses struct {
+	mu   sync.Mutex
+	uses []string
+	err  error
+}
+
+func (s *sentUses) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (s *sentUses) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(context.Context, redis.Cmder) error { return nil }
+}
+
+func (s *sentUses) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(_ context.Context, cmds []redis.Cmder) error {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err := s.err; err != nil {
+			s.err = nil
+			return err
+		}
+
+		for _, cmd := range cmds {
+			key, from := fmt.Sprint(cmd.Args()[3]), fmt.Sprint(cmd.Args()[5])
+			client, _, _ := strings.Cut(strings.TrimPrefix(key, "signet:seen:client:"), " ")
+			s.uses = append(s.uses, client+"@"+from)
+		}
+		return nil
+	}
+}
+
+func (s *sentUses) failOnce() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.err = errOutage
+}
+
+// during returns the uses that are sent in the next d.
+func (s *sentUses) during(d time.Duration) string {
+	advance(d)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	uses := slices.Sorted(slices.Values(s.uses))
+	s.uses = nil
+	return strings.Join(uses, " ")
+}
+
+func TestClientUsesAreSentAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		sent, client := &sentUses{}, redis.NewClient(&redis.Options{})
+		defer func() { _ = client.Close() }()
+		client.AddHook(sent)
+		uses := redisstate.New(redisstate.StateConfig{Redis: client, Logger: slog.New(slog.DiscardHandler)}).ClientUses
+
+		uses.Remember([]string{"unused"})
+		uses.Record("job", "secret", "a")
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { _ = uses.Run(ctx) }) // it always returns nil
+		expect.Equal(t, "the first minute", sent.during(59*time.Second), "job@a unused@")
+		expect.Equal(t, "an idle minute", sent.during(time.Second), "job@a")
+
+		uses.Record("job", "secret", "b")
+		expect.Equal(t, "the second after a new use", sent.during(time.Second), "job@b")
+		uses.Record("job", "secret", "c")
+		expect.Equal(t, "a busy minute", sent.during(time.Minute), "job@c")
+
+		sent.failOnce()
+		uses.Record("web", "secret", "d")
+		expect.Equal(t, "the second after a failure", sent.during(2*time.Second), "job@c web@d")
+
+		stop()
+		running.Wait()
+		expect.Equal(t, "the shutdown", sent.during(0), "job@c web@d")
+
+		advance(29 * 24 * time.Hour)
+		uses.Record("web", "secret", "e")
+		storeUses(t, uses)
+		expect.Equal(t, "after 29 days", sent.during(24*time.Hour+time.Second), "job@c web@e")
+		storeUses(t, uses)
+		expect.Equal(t, "after 30 days", sent.during(0), "web@e")
+	})
 }
 
 func TestClientUsesRememberClient(t *testing.T) {

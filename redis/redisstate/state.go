@@ -73,7 +73,7 @@ func New(c StateConfig) *State {
 		Revoked:       &Revocations{namespace: n, logger: c.Logger},
 		KIDs:          &KIDs{n},
 		Uses:          &KIDUses{n},
-		ClientUses:    &ClientUses{namespace: n, logger: c.Logger, pending: map[ClientCredential]ClientUse{}},
+		ClientUses:    &ClientUses{namespace: n, logger: c.Logger, pending: map[ClientCredential]ClientUse{}, flushed: map[ClientCredential]ClientUse{}},
 		MaxTTLs:       &MaxTTLs{n},
 		FirstSeen:     &FirstSeen{n},
 		Deactivations: &Deactivations{n},
