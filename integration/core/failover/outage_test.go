@@ -125,10 +125,11 @@ func (l *checkLoad) finish(t *testing.T) (passed float64) {
 	return float64(l.passed.Load()) / float64(l.passed.Load()+l.failed.Load())
 }
 
-// newDurableSite starts a site whose Redis keeps its data when it is killed.
+// newDurableSite starts a site whose Redis keeps its data when it is killed. By default, Redis holds
+// back writes for up to two seconds while a slow disk syncs, and a kill would lose them.
 func newDurableSite(t *testing.T, raft bool) (*logoutSite, *node) {
 	t.Helper()
-	n := newNode(t, "redis", "--appendonly", "yes")
+	n := newNode(t, "redis", "--appendonly", "yes", "--appendfsync", "no")
 	o := singleServer(n)
 	o.Times, o.Raft = &longLivedTokens, raft
 	return newLogoutSite(t, o), n
