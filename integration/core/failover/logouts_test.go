@@ -51,6 +51,8 @@ issuers: [{name: idp, issuer: %q, jwks: %s}]
 // A login is a user's session.
 type login struct {
 	user, sid, access, refresh string
+
+	revokedAt time.Time // when a logoutLoad received the confirmation
 }
 
 func (s *logoutSite) idpToken(t *testing.T, user string, claims map[string]any) string {
@@ -261,6 +263,7 @@ func startLogouts(t *testing.T, s *logoutSite) *logoutLoad {
 
 			// An unconfirmed logout can take effect later, so its user is left alone.
 			if s.tryRevoke(t, replica, revocationKinds[i%len(revocationKinds)], logins[0]) {
+				logins[0].revokedAt = time.Now()
 				l.add(&l.revoked, logins[0])
 			}
 			logins = logins[1:]
@@ -302,17 +305,30 @@ func (l *logoutLoad) await(t *testing.T) {
 // then be in effect at once, before the log has been copied there.
 func (l *logoutLoad) wantRevokedOn(t *testing.T, primary *node) {
 	t.Helper()
+	l.wantRevokedAfterSwitch(t, primary, time.Time{})
+}
+
+// wantRevokedAfterSwitch is like wantRevokedOn if the former primary is still running. From the given
+// time on, one replica may have met the new primary while the other still revoked on the former one,
+// so those revocations have the window of a failover that a replica misses.
+func (l *logoutLoad) wantRevokedAfterSwitch(t *testing.T, primary *node, from time.Time) {
+	t.Helper()
 	for replica := range 2 {
 		harness.Eventually(t, 2*time.Minute, "Signet reaches the primary", func() bool {
 			probe, ok := l.tryLogin(t, replica, "probe")
 			return ok && primary.stores(t, probe)
 		})
 	}
+
+	var late []login
 	for i, revoked := range l.confirmed() {
-		if l.active(t, i%2, revoked) {
+		if !from.IsZero() && revoked.revokedAt.After(from) {
+			late = append(late, revoked)
+		} else if l.active(t, i%2, revoked) {
 			t.Errorf("the revocation of %s is undone after Signet reached %s", revoked.user, primary.name)
 		}
 	}
+	l.awaitRejected(t, "after the replicas have switched", late)
 	l.awaitCopy(t)
 }
 

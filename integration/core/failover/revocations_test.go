@@ -31,10 +31,12 @@ func (g *replicationGroup) onSentinels(t *testing.T, args ...any) {
 	}
 }
 
-// awaitPromotion waits until a Sentinel names another primary.
-func (g *replicationGroup) awaitPromotion(t *testing.T) {
+// awaitPromotion waits until a Sentinel names another primary. It returns the last time at which the
+// first Sentinel is known not to have done so.
+func (g *replicationGroup) awaitPromotion(t *testing.T) (notYet time.Time) {
 	t.Helper()
 	harness.Eventually(t, 2*time.Minute, "a replica is promoted", func() bool {
+		asked := time.Now()
 		addr := g.sentinels[0].GetMasterAddrByName(t.Context(), masterName).Val()
 		for _, n := range g.nodes {
 			if n != g.primary && len(addr) == 2 && addr[1] == n.port {
@@ -42,8 +44,10 @@ func (g *replicationGroup) awaitPromotion(t *testing.T) {
 				return true
 			}
 		}
+		notYet = asked
 		return false
 	})
+	return notYet
 }
 
 // In a planned failover, the old primary keeps accepting writes for a moment.
@@ -55,9 +59,12 @@ func TestLongRevocationsOutlastPlannedFailover(t *testing.T) {
 	l := startLogouts(t, newLogoutSite(t, g.options()))
 	for i := 0; i < 5 && l.restored(t) == 0; i++ { // not every failover loses a write
 		g.waitReady(t)
+		from := time.Now()
 		harness.Eventually(t, time.Minute, "the failover starts", func() bool { return g.sentinels[0].Failover(t.Context(), masterName).Err() == nil })
-		g.awaitPromotion(t)
-		l.wantRevokedOn(t, g.primary)
+		if notYet := g.awaitPromotion(t); notYet.After(from) { // that Sentinel leads, so it knows first
+			from = notYet
+		}
+		l.wantRevokedAfterSwitch(t, g.primary, from)
 	}
 	l.finish(t, g.primary)
 }
@@ -92,11 +99,12 @@ func TestLongRevocationsOutlastPartition(t *testing.T) {
 	g.awaitPromotion(t)
 	l.await(t)
 
+	healed := time.Now()
 	for _, n := range minority {
 		must(t, n.client.Do(t.Context(), connect...))
 	}
 	g.onSentinels(t, connect...)
-	l.wantRevokedOn(t, majority)
+	l.wantRevokedAfterSwitch(t, majority, healed)
 	l.finish(t, majority)
 }
 
