@@ -1,5 +1,5 @@
 // Package secretid creates, lists and destroys the SecretIDs of Signet's AppRoles, and
-// finds and revokes the tokens obtained with them. It requires an operator's Vault token.
+// finds and revokes Vault tokens. It requires an operator's Vault token.
 //
 // Vault reveals a SecretID only on creation. Later requests identify it by its accessor,
 // which is not secret (https://developer.hashicorp.com/vault/api-docs/auth/approle).
@@ -249,49 +249,21 @@ func (l *Login) Used(secretID *Info) bool { return maps.Equal(l.metadata, secret
 // not index tokens by role, so Logins has to look up every token in Vault. It calls
 // progress before each lookup. It cannot find batch tokens; see [IssuesBatchTokens].
 func Logins(ctx context.Context, vault Vault, roles []string, progress func(done, total int)) ([]Login, error) {
-	accessors, err := vault.List(ctx, "auth/token/accessors")
-	if err != nil && !isEmptyList(err) {
+	tokens, err := Tokens(ctx, vault, progress)
+	if err != nil {
 		return nil, err
 	}
 
 	var logins []Login
-	for i, accessor := range accessors {
-		progress(i, len(accessors))
-		var token struct {
-			Path     string            `json:"path"`
-			Metadata map[string]string `json:"meta"`
-		}
-		_, err := vault.Write(ctx, lookupPath, map[string]string{"accessor": accessor}, &token)
-		if isInvalidToken(err) {
-			continue
-		}
-		// An aborted login can leave a dangling accessor until auth/token/tidy runs.
-		// Looking up such an accessor fails with "permission denied" (see
-		// handleUpdateLookupAccessor in vault/token_store.go).
-		if errors.Is(err, vaultapi.ErrPermissionDenied) && canLookUp(ctx, vault) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-
+	for _, token := range tokens {
 		method, isLogin := strings.CutSuffix(token.Path, "/login")
 		role := method + "/role/" + token.Metadata[roleKey]
 		if isLogin && slices.Contains(roles, role) {
 			delete(token.Metadata, roleKey) // Login.Used compares the remaining keys
-			logins = append(logins, Login{Accessor: accessor, Role: role, metadata: token.Metadata})
+			logins = append(logins, Login{Accessor: token.Accessor, Role: role, metadata: token.Metadata})
 		}
 	}
 	return logins, nil
-}
-
-const lookupPath = "auth/token/lookup-accessor"
-
-// canLookUp reports whether the caller may look up tokens. It sends a bogus accessor, which
-// Vault reports as invalid only if the caller has that permission.
-func canLookUp(ctx context.Context, vault Vault) bool {
-	_, err := vault.Write(ctx, lookupPath, map[string]string{"accessor": "none"}, nil)
-	return isInvalidToken(err)
 }
 
 // Revoke revokes the login's token. A host that still has a valid SecretID will simply log

@@ -185,8 +185,7 @@ func (v *revocation) revokeTokens(cmd *cobra.Command) (revoked int, err error) {
 		paths = append(paths, s.path)
 	}
 
-	progress := cli.Progress{Out: cmd.ErrOrStderr()}
-	logins, err := secretid.Logins(ctx, conn, paths, func(done, total int) { progress.Printf("scanning Vault tokens: %d of %d", done, total) })
+	logins, err := secretid.Logins(ctx, conn, paths, scanProgress(cmd))
 	if err != nil {
 		return 0, err
 	}
@@ -205,6 +204,11 @@ func (v *revocation) revokeTokens(cmd *cobra.Command) (revoked int, err error) {
 		revoked++
 	}
 	return revoked, nil
+}
+
+func scanProgress(cmd *cobra.Command) func(done, total int) {
+	progress := cli.Progress{Out: cmd.ErrOrStderr()}
+	return func(done, total int) { progress.Printf("scanning Vault tokens: %d of %d", done, total) }
 }
 
 // affected returns the first role, and any other that loses a SecretID.
