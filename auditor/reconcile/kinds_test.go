@@ -19,10 +19,9 @@ func TestExportableKeyHasTheSharedRemedy(t *testing.T) {
 
 func TestAdviceSaysWhomItStops(t *testing.T) {
 	for step, cost := range map[string]string{
-		"`signet keys revoke`":         "invalidates its tokens",
-		"revoke and replace":           "invalidates its tokens",
-		"revoke all sessions":          "logs out all users",
-		"revoke the Vault credentials": "stops any replica",
+		"`signet keys revoke`": "invalidates its tokens",
+		"revoke and replace":   "invalidates its tokens",
+		"revoke all sessions":  "logs out all users",
 	} {
 		for _, kind := range reconcile.Kinds {
 			if advice := kind.Advice(); strings.Contains(advice, step) && !strings.Contains(advice, cost) {

@@ -11,7 +11,7 @@ func TestAdviceFollowsSigner(t *testing.T) {
 	foreign := Finding{Kind: UndeclaredSignature, Foreign: true}
 	elsewhere := Finding{Kind: UndeclaredSignature, Foreign: true, Description: "in a later row"}
 	unanswered := Finding{Kind: NotEvaluated, Foreign: true}
-	usual, incident := UndeclaredSignature.Advice(), incidentAdvice+"; "+roleAdvice
+	usual, incident := UndeclaredSignature.Advice(), roleAdvice
 
 	for name, c := range map[string]struct {
 		findings []Finding

@@ -31,9 +31,10 @@ type Row struct {
 	Token string `json:"-"`
 	// EarlyID is set if the row is a single request; see [Finding.CanBeAcceptedEarly].
 	EarlyID string `json:"-"`
+	// Signer is the most suspicious among the findings.
+	Signer Signer `json:"-"`
 
-	outsideGap bool   // some finding has no [Finding.Missing]
-	signer     Signer // the most suspicious among the findings
+	inGap bool // missing records could explain every finding
 }
 
 // Timeline aggregates findings into rows, ordered by first occurrence.
@@ -117,28 +118,7 @@ func (r *Row) add(f *Finding) {
 		r.First = f.Time
 	}
 	r.Last = later(cmp.Or(f.Last, f.Time), r.Last)
+	r.inGap = (r.Count == 0 || r.inGap) && f.Missing != "" && !f.Foreign
 	r.Count += max(1, f.Count)
-	r.outsideGap = r.outsideGap || f.Missing == ""
-	r.signer = max(r.signer, f.Signer())
-}
-
-const restoreFirst = "All findings about this host fall where its records are missing, so first restore them " +
-	"(docs/operate/alerts.md#signetreconcilefailed). An intruder who stops the shipper looks the same, so if any finding remains, run:"
-
-// RevokeAdvice returns the distinct revocation commands from those rows that have the given kind.
-// If missing records could explain every finding behind a command, a line before it says so.
-func RevokeAdvice(rows []Row, kind Kind) (lines []string) {
-	for i := range rows {
-		command := rows[i].Command
-		if rows[i].Kind != kind || command == "" || slices.Contains(lines, command) {
-			continue
-		}
-
-		if slices.ContainsFunc(rows, func(r Row) bool { return r.Command == command && r.outsideGap }) {
-			lines = slices.Insert(lines, 0, command) // ahead of any advice to wait
-		} else {
-			lines = append(lines, restoreFirst, command)
-		}
-	}
-	return lines
+	r.Signer = max(r.Signer, f.Signer())
 }

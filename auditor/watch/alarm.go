@@ -14,6 +14,8 @@ type Alarm struct {
 	ledger.Finding
 
 	Level reconcile.Certainty `json:"level"`
+	// Command is [reconcile.Finding.Command].
+	Command string `json:"command,omitempty"`
 	// Last is set if the alarm also stands for its sender's further findings, up to that time.
 	Last time.Time `json:"last,omitzero"`
 	Seen time.Time `json:"seen"` // by the first round that found it

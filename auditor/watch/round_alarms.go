@@ -73,6 +73,7 @@ func (r *round) add(list *listing, f *reconcile.Finding) {
 		a := Alarm{
 			Finding: part,
 			Level:   level,
+			Command: f.Command,
 			Seen:    r.now,
 			Early:   f.CanBeAcceptedEarly(),
 			From:    earliest(r.unsettled, at),

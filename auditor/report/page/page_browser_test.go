@@ -86,7 +86,7 @@ func TestPageShowsRulesAndAcceptedFindings(t *testing.T) {
 func TestFindingsOrder(t *testing.T) {
 	page := string(render(t, reportWithFindings(t)))
 	for _, want := range []string{
-		"a key may exist outside Vault", "Open findings", "userpass-mallory", "signet-issuer", "revoke the Vault credentials", "backed up",
+		"a key may exist outside Vault", "Open findings", "userpass-mallory", "signet-issuer", "the records of all replicas", "backed up",
 		"created a SecretID", "a manually created Vault token (accessor 017d6254) from 10.0.0.9", "1d5b3a52", `changed the policy pay\u202e`,
 		`signet-0, pay\u202e`, "a1a1", "3141592653 to 2718281828", "Rejected file b2b2", "no earlier record",
 		"Command failed: signet sessions revoke", "no Redis", "&lt;INC-7&gt;", "Method and limitations",

@@ -3,12 +3,14 @@ package auditcmd
 import (
 	"html"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
 	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
 const (
@@ -65,9 +67,12 @@ func TestAdviceDependsOnSigner(t *testing.T) {
 				"report":    c.reportOfMarch2(clitest.ExitFound),
 			}
 
+			for command, out := range outputs {
+				expect.Equal(t, command+" links the procedure", strings.Contains(out, incidentLink), test.incident || command != "days")
+			}
 			for pattern, want := range map[string]bool{
-				incidentLink: test.incident,
-				`(?i)provide (the|its) records|restore any lost`: test.restore,
+				`disable the Vault account|did not expect that signer`: test.incident,
+				`(?i)provide (the|its) records|restore any lost`:       test.restore,
 				`auditor\.roles`: test.role,
 			} {
 				for command, out := range outputs {
@@ -90,4 +95,60 @@ func TestDeletedSignatureStillLeadsToIncident(t *testing.T) {
 	out := c.night(3, clitest.ExitFound, "clean open")
 
 	clitest.WantContains(t, out, "clean now", incidentLink, "accessor hmac-sha256:")
+}
+
+// wantInOrder checks that out contains each of the texts, in the given order.
+func wantInOrder(t *testing.T, out string, texts ...string) {
+	t.Helper()
+	rest := out
+	for _, text := range texts {
+		var found bool
+		if _, rest, found = strings.Cut(rest, text); !found {
+			t.Fatalf("%q is missing or out of order in:\n%s", text, out)
+		}
+	}
+}
+
+// The commands log out all users, so advice precedes them. They do not end an incident, so advice
+// follows them too.
+var lastCommands = []string{"signet sessions revoke-all --config signet.yaml", "signet keys revoke --all --config signet.yaml", "jwts"}
+
+func TestFindingPrintsFirstCommands(t *testing.T) {
+	const bySigner = "signet vault secret-id revoke --signer hmac-sha256:"
+	for name, test := range map[string]struct {
+		signer vaultlogtest.Identity
+		want   []string
+	}{
+		"root token":    {manualToken("root"), []string{"disable the Vault account", "logs out all users", bySigner}},
+		"unlisted role": {vaultlogtest.Identity{Role: "site-b"}, []string{"provide its records", "disable the Vault account", bySigner}},
+		"replica":       {vaultlogtest.Identity{}, []string{"the records of all replicas", "stops any replica", "There is no command"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCollector(t, 2)
+			c.appendTo("signet.yaml", "  roles: [signet-issuer]\n")
+			c.forgeAs(test.signer, march(2, 15))
+			c.night(3, clitest.ExitFound, "clean open")
+
+			for _, out := range []string{c.audit(clitest.ExitFound, "reconcile"+onlyMarch2), c.reportOfMarch2(clitest.ExitFound)} {
+				wantInOrder(t, out, append(test.want, lastCommands...)...)
+			}
+		})
+	}
+}
+
+func TestAlarmPrintsFirstCommands(t *testing.T) {
+	withWatch(t, func(h *watchedHost) {
+		h.signAs(administrator)
+		h.pass(40 * time.Second)
+
+		out := h.audit(clitest.ExitFound, "status")
+		wantInOrder(h.t, out, append([]string{"MISUSE", "disable the Vault account", "revoke --signer hmac-sha256:"}, lastCommands...)...)
+		clitest.WantContains(h.t, h.audit(clitest.ExitFound, "status -o json"), `"command": "signet vault secret-id revoke --signer`)
+
+		h.signLikeReplica()
+		h.pass(5 * time.Minute)
+
+		out, _, _ = strings.Cut(h.audit(clitest.ExitFound, "status"), "MISUSE")
+		wantInOrder(h.t, out, append([]string{"UNEXPLAINED", "check its shipper"}, lastCommands...)...)
+	})
 }

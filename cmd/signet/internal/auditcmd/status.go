@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"signet/auditor/ledger"
+	"signet/auditor/logmerge"
 	"signet/auditor/reconcile"
 	"signet/auditor/watch"
 	"signet/cmd/signet/internal/cli"
@@ -50,14 +51,16 @@ type status struct {
 	Alarms       []statusAlarm        `json:"alarms"`
 	OpenDays     map[string]string    `json:"open_days"` // why each is open
 
-	watching bool // otherwise, nothing is known about the logs
+	watching bool           // otherwise, nothing is known about the logs
+	config   *logmerge.File // for the commands that a remedy prints
 }
 
 type statusAlarm struct {
 	ledger.Finding
 
-	Level reconcile.Certainty `json:"level"`
-	Last  time.Time           `json:"last,omitzero"`
+	Level   reconcile.Certainty `json:"level"`
+	Last    time.Time           `json:"last,omitzero"`
+	Command string              `json:"command,omitempty"`
 }
 
 func runStatus(cmd *cobra.Command, configPath string, format cli.Format) error {
@@ -77,6 +80,7 @@ func runStatus(cmd *cobra.Command, configPath string, format cli.Format) error {
 	days, daysErr := loadDays(cfg.Auditor.Results, cfg.Auditor.Since, now) // must not hide an alarm
 
 	s := statusOf(state, days, now)
+	s.config = configFile(cfg)
 	if since := cfg.Auditor.Since; since.After(now) {
 		s.Problems = append(s.Problems, "the watch ignores everything before "+cli.Time(since)+", which is auditor.since")
 	}
@@ -120,7 +124,7 @@ func statusOf(state *watch.State, days []*ledger.Day, now time.Time) *status {
 
 	for _, a := range state.Alarms {
 		if a.Raised || (a.Level == reconcile.LinesMissing && now.Sub(a.Time) > watch.MaxLag) {
-			s.Alarms = append(s.Alarms, statusAlarm{Finding: a.Finding, Level: a.Level, Last: a.Last})
+			s.Alarms = append(s.Alarms, statusAlarm{Finding: a.Finding, Level: a.Level, Last: a.Last, Command: a.Command})
 		}
 	}
 	for _, d := range openDays(days) {
@@ -198,9 +202,9 @@ func (s *status) write(t cli.Table) {
 		alarms := slices.DeleteFunc(slices.Clone(s.Alarms), func(a statusAlarm) bool { return a.Level != l.level })
 		if len(alarms) > 0 {
 			t.Heading(l.style, l.title)
-			writeAlarms(t, alarms, l.next)
+			s.writeAlarms(t, alarms, l.next)
 		}
-		if l.level == reconcile.Proven || l.level == reconcile.Unexplained {
+		if pages(l.level) {
 			paging += len(alarms)
 		}
 	}
@@ -217,18 +221,31 @@ func (s *status) write(t cli.Table) {
 	t.Row(style.Cell(verdict + "; watched until " + cli.Time(s.WatchedUntil)))
 }
 
-// writeAlarms writes alarms and their next steps. If next is empty, each kind has its own.
-func writeAlarms(t cli.Table, alarms []statusAlarm, next string) {
-	var remedies, ids []string
+func pages(level reconcile.Certainty) bool {
+	return level == reconcile.Proven || level == reconcile.Unexplained
+}
+
+// writeAlarms writes alarms and their next steps. If next is empty, each kind has its own advice.
+func (s *status) writeAlarms(t cli.Table, alarms []statusAlarm, next string) {
+	var ids []string
+	var rows []reconcile.Row
 	for _, a := range alarms {
 		writeAlarm(t, a.Finding, a.Last)
-		if remedy := cmp.Or(next, a.Signer.Advice(a.Kind)); !slices.Contains(remedies, remedy) {
-			remedies = append(remedies, remedy)
-		}
 		ids = append(ids, a.ID)
+		if pages(a.Level) {
+			rows = append(rows, reconcile.Row{Kind: a.Kind, Command: a.Command, Signer: a.Signer})
+		}
 	}
-	for _, remedy := range remedies {
-		t.Item(2, cli.LabelRemedy, remedy)
+
+	if next != "" {
+		t.Item(2, cli.LabelRemedy, next)
+	}
+	for _, kind := range reconcile.Kinds {
+		var advice []string
+		if next == "" && slices.ContainsFunc(rows, func(r reconcile.Row) bool { return r.Kind == kind }) {
+			advice = reconcile.Advice(rows, kind)
+		}
+		writeRemedy(t, advice, reconcile.FirstSteps(rows, kind, s.config))
 	}
 
 	id := "ID"

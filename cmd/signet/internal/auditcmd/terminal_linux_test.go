@@ -40,8 +40,10 @@ func wantNoImitation(t *testing.T, screen, verdict string) {
 	if strings.Contains("\n"+screen, "\n"+verdict) {
 		t.Errorf("a line begins with %q:\n%s", verdict, screen)
 	}
+	// A command is never wrapped, and this one takes only a single word from the log.
+	revokeSigner := regexp.MustCompile(`^signet vault secret-id revoke --signer \S+ --config signet.yaml$`)
 	for line := range strings.SplitSeq(screen, "\n") {
-		if len(line) > 80 {
+		if len(line) > 80 && !revokeSigner.MatchString(line) {
 			t.Errorf("the terminal would break %q", line)
 		}
 	}
