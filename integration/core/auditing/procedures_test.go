@@ -185,7 +185,7 @@ func (o *operator) revokeKey(t *testing.T) {
 	o.restart(t)
 }
 
-// recoverFromTheft follows steps 2 to 4 of "Stolen credentials or compromised host" in
+// recoverFromTheft follows steps 1 to 3 of "Stolen credentials or compromised host" in
 // docs/incidents/vault-credentials.md.
 func (o *operator) recoverFromTheft(t *testing.T) {
 	o.run(t, "vault", "secret-id", "revoke", "--logins", "--yes")

@@ -19,12 +19,7 @@ func TestRestoreVaultLocksOutFirst(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
 	in := newIncident(t, true)
-	revokeCredentials := in.useAppRole(t)
-	lockOut := func() {
-		revokeCredentials()
-		in.attacker.act(t)
-		in.revokeLogins()
-	}
+	lockOut := in.useAppRole(t)
 	logOutAllUsers := func() { in.logOutAllUsers(t) }
 	in.attacker.act(t)
 	snapshot := in.Vault.Snapshot(t)

@@ -52,7 +52,7 @@ func TestStolenCredentialsRunbook(t *testing.T) {
 			section := in.page.Section(t, stolenSection)
 			for _, step := range inPageOrder(t, section, []pageAction{
 				{"Isolate the compromised host", lockOut},
-				{"Revoke all Vault tokens", in.revokeLogins},
+				{"all Vault tokens of the", in.revokeLogins},
 				{"#log-out-all-users)", func() { in.logOutAllUsers(t) }},
 				{"signet keys revoke --all", func() { in.asKeyOperator(t).run(t, confirmed(section.BlockWith(t, "signet keys revoke"))) }},
 				{"#leaked-client-secret)", func() {
@@ -105,7 +105,7 @@ type incident struct {
 
 	method       string              // the auth method, which is also its mount
 	editConfig   func(string) string // applied to the configuration of each new replica
-	revokeLogins func()              // the runbook's second step
+	revokeLogins func()              // the second part of the runbook's first step
 
 	loginService harness.Client // with the secret that the legitimate service has
 	attacker     *attacker
@@ -169,7 +169,7 @@ func (in *incident) useAppRole(t *testing.T) (lockOut func()) {
 	}
 
 	operator := in.asOperator(t)
-	in.revokeLogins = func() { operator.run(t, confirmed(in.page.Section(t, stolenSection).BlockWith(t, "--logins"))) }
+	in.revokeLogins = func() {} // one command does both
 	return func() { operator.run(t, confirmed(in.page.BlockWith(t, "--for HOST", "HOST", "app2"))) }
 }
 
