@@ -69,7 +69,7 @@ func (p *logProfile) addRecorded(r *signRequest) {
 func (p *logProfile) isMisdated(location logscan.Location, at time.Time) bool {
 	file := p.files[location.File]
 	nearBoundary := p.cfg.inPeriod(at.Add(p.cfg.Margin)) || p.cfg.inPeriod(at.Add(-p.cfg.Margin)) // concurrent requests are logged out of order
-	if file == nil || nearBoundary {
+	if file == nil || nearBoundary || p.cfg.inPeriod(at) {                                        // the period may be shorter than the margin
 		return false
 	}
 	if !file.inWriteOrder() || location.Line < file.first {
