@@ -37,7 +37,7 @@ func (f *Finding) Certainty() Certainty {
 		return NeedsHistory
 	case !f.Kind.IndicatesMisuse():
 		return Unchecked
-	case f.noResponse || f.mayBeStale:
+	case f.noResponse || f.mayBeStale || f.mayBeDropped:
 		return Unexplained
 	case f.Kind == UndeclaredSignature:
 		foreign := f.Foreign && !f.mayBeFormerRole

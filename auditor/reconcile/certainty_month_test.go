@@ -362,7 +362,9 @@ func (m *month) startReplica(previous *process) *process {
 			m.deriveFor(p, hmacRing, vaultkeys.KIDLabel)
 		}
 		m.repeat(p, m.upTo(2*time.Second), func() time.Duration {
-			m.submit(p, m.newCanary(p.rings[0].Name))
+			for _, r := range p.rings {
+				m.submit(p, m.newCanary(r.Name))
+			}
 			return 45 * time.Second
 		})
 		m.repeat(p, 2*time.Second+m.upTo(time.Minute), func() time.Duration {
@@ -603,20 +605,18 @@ func (m *month) changeAlgorithm(pause time.Duration) {
 		m.upgrade()
 	}
 	m.after(pause, func() {
-		m.configureAuditor(es, hs)
+		m.configureAuditor(hs, es)
 		m.keyRequest("update", hmacRing, "", admin, *m.keys[hmacRing])
 		m.runVaultInit()
-		deploy(es, hs)
+		deploy(es, hs) // the old ring stays the default for publish_delay
 	})
 	m.after(3*pause, func() { deploy(hs, es) })
-	m.after(4*pause, func() { deploy(hs) })
-	if pause > watch.Reach { // the auditor keeps the old ring for long after its last use
-		m.after(6*pause, func() {
-			m.configureAuditor(hs)
-			m.runVaultInit()
-			m.request("delete", "transit/keys/"+ring).sender = admin
-		})
-	}
+	m.after(6*pause, func() { deploy(hs) })
+	m.after(6*pause+time.Minute, func() { // the watch still reads the old ring's last requests
+		m.configureAuditor(hs)
+		m.runVaultInit()
+		m.deleteKey(ring)
+	})
 }
 
 // incidents lists what can happen at any time.

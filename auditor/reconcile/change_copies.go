@@ -133,8 +133,9 @@ func (c *Config) isCopy(ctx context.Context, id foreignKey) (copied, known bool)
 	}
 
 	mount := cmp.Or(id.mount, c.Filter.Mount)
-	isHMAC := func(k Key) bool { return k.HMAC } // HMAC keys have no public key
-	signingKeys := slices.DeleteFunc(slices.Clone(c.Keys), isHMAC)
+	// HMAC keys have no public key, and the auditor's policy covers only listed keys.
+	unreadable := func(k Key) bool { return k.HMAC || k.unlisted }
+	signingKeys := slices.DeleteFunc(slices.Clone(c.Keys), unreadable)
 
 	if id.key == "" {
 		for _, key := range signingKeys {

@@ -65,6 +65,8 @@ func (k *keyRequests) evaluate(e *vaultlog.Entry) {
 	case !mayBeOwnKey:
 	case ownKey != nil && ownKey.Imported && r.Action == keychange.Import:
 		k.operators.add(e, "imported the key "+r.Key)
+	case deletesFormerRing(k.keys, e):
+		k.operators.add(e, describeDeletion(&r))
 	case keyRequest && !unknownPath:
 		k.evaluateChange(e, &r)
 	case !isRead(e):

@@ -2,6 +2,7 @@ package reconcile_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -68,6 +69,7 @@ func (w *world) issueForProfile(r vaultkeys.RingConfig, profile string) *entry {
 	b := w.recordIntents("r1", token)
 	e := w.signWith(r)
 	b.requestID, e.items = e.requestID, []item{itemOf(&b.items[0])}
+	e.head = audit.FormatHead(sha256.Sum256(b.items[0].Append(nil)))
 	w.recordOutcome(b, audit.OutcomeIssued)
 	return e
 }
@@ -98,7 +100,7 @@ func policyFindings(n int, more ...reconcile.Kind) kinds {
 
 func TestPolicyHistory(t *testing.T) {
 	const removedNote = "wrote the policy signet-issuer with rules for signet-old (since removed"
-	unchecked := reconcile.NotEvaluated // records name a removed ring; see TestOtherRings
+	unchecked := reconcile.NotEvaluated // a signature that is not reconciled, because it is not a ring's
 	for name, c := range map[string]struct {
 		misuse
 		note string
@@ -134,7 +136,6 @@ func TestPolicyHistory(t *testing.T) {
 				w.replaceRing(old)
 				w.initVault(es, hs)
 			},
-			want: kinds{unchecked},
 		}},
 		"ring added and removed again": {note: removedNote, misuse: misuse{
 			event: func(w *world) {
@@ -143,7 +144,6 @@ func TestPolicyHistory(t *testing.T) {
 				w.issueWith(old)
 				w.initVault(es, hs)
 			},
-			want: kinds{unchecked},
 		}},
 		"two rings replaced in turn": {note: "with rules for signet-old, signet-older (", misuse: misuse{
 			event: func(w *world) {
@@ -154,7 +154,6 @@ func TestPolicyHistory(t *testing.T) {
 				w.replaceRing(old)
 				w.initVault(es, hs)
 			},
-			want: kinds{unchecked},
 		}},
 		"JWT key removed": {note: removedNote, misuse: misuse{
 			event: func(w *world) {
@@ -190,32 +189,31 @@ func TestPolicyHistory(t *testing.T) {
 				w.initVault(old, es, hs)
 				w.initVault(es, hs)
 			},
-			want: kinds{unchecked},
 		}},
 		"narrowed text written to another policy": {note: "changed the policy signet-x/signet-issuer", misuse: misuse{
 			event: func(w *world) {
 				w.replaceRing(old)
 				w.initVault(es, hs)[0].path = "sys/policies/acl/signet-x/signet-issuer"
 			},
-			want: policyFindings(2, unchecked), message: "no later write drops it",
+			want: policyFindings(2), message: "no later write drops it",
 		}},
 		"narrowed text written only to Vault's cache": {misuse: misuse{
 			event: func(w *world) {
 				w.replaceRing(old)
 				w.initVault(es, hs)[0].path = "sys/policies/acl/signet-issuer/ "
 			},
-			want: policyFindings(3, unchecked), message: "no later write drops it",
+			want: policyFindings(3), message: "no later write drops it",
 		}},
 		"policies not narrowed yet": {misuse: misuse{
 			event: func(w *world) { w.replaceRing(old) },
-			want:  policyFindings(6, unchecked), message: "run `signet vault init --narrow-policies`",
+			want:  policyFindings(6), message: "run `signet vault init --narrow-policies`",
 		}},
 		"narrowing has no response": {misuse: misuse{
 			event: func(w *world) {
 				w.replaceRing(old)
 				w.initVault(es, hs)[0].responded = false
 			},
-			want: policyFindings(2, unchecked), message: "no later write drops it",
+			want: policyFindings(2), message: "no later write drops it",
 		}},
 		"old policies restored": {note: removedNote, misuse: misuse{
 			event: func(w *world) {
@@ -223,7 +221,7 @@ func TestPolicyHistory(t *testing.T) {
 				w.initVault(es, hs)
 				w.initVault(old, es, hs)
 			},
-			want: policyFindings(3, unchecked), message: "an earlier write had dropped",
+			want: policyFindings(3), message: "an earlier write had dropped",
 		}},
 		"old policies restored, used and narrowed again": {note: removedNote, misuse: misuse{
 			event: func(w *world) {
@@ -233,7 +231,7 @@ func TestPolicyHistory(t *testing.T) {
 				w.issueWith(old)
 				w.initVault(es, hs)
 			},
-			want: policyFindings(3, unchecked), message: "an earlier write had dropped",
+			want: policyFindings(3), message: "an earlier write had dropped",
 		}},
 		"old policies restored, in a log that starts after they were first written": {misuse: misuse{
 			event: func(w *world) {
@@ -242,7 +240,7 @@ func TestPolicyHistory(t *testing.T) {
 				w.initVault(old, es, hs)
 				w.initVault(es, hs)
 			},
-			want: policyFindings(3, unchecked), message: "an earlier write had dropped",
+			want: policyFindings(3), message: "an earlier write had dropped",
 		}},
 		"old policies restored, in a log that starts after they were narrowed": {misuse: misuse{
 			event: func(w *world) {
@@ -259,7 +257,7 @@ func TestPolicyHistory(t *testing.T) {
 				w.initVault(old, es, hs)
 				w.initVault(es, hs)
 			},
-			want: policyFindings(2, unchecked), message: "differs from what",
+			want: policyFindings(2), message: "differs from what",
 		}},
 		"extra parameter": {misuse: misuse{
 			event: func(w *world) {
@@ -311,7 +309,7 @@ func TestRemovedRingOfEveryAlgorithm(t *testing.T) {
 		policyWorld(hashedLog, func(w *world) {
 			w.replaceRing(vaultkeys.RingConfig{Name: old.Name, Algorithm: algorithm})
 			w.initVault(es, hs)
-		}).compare(t).wantKinds(t, string(algorithm), reconcile.NotEvaluated)
+		}).compare(t).wantKinds(t, string(algorithm))
 	}
 }
 
@@ -426,7 +424,7 @@ func TestVaultFailureAccusesNoPolicyWrite(t *testing.T) {
 		w.initVault(es, hs, old)
 		w.initVault(es, hs)
 	})
-	w.compare(t).wantKinds(t, "Vault is available", reconcile.NotEvaluated)
+	w.compare(t).wantKinds(t, "Vault is available")
 	for limit := range w.hasher.calls.Load() {
 		cfg := w.config()
 		cfg.Hasher = &exhaustedHasher{limit: limit}
@@ -465,7 +463,7 @@ func TestFindingsForUnknownRingAdviseAddingIt(t *testing.T) {
 			got := policyWorld(hashedLog, func(w *world) {
 				w.initVault(es, hs, old)
 				sign(w, old)
-			}).compare(t)
+			}).compareNow(t)
 			got.wantKinds(t, name, policyFindings(3, reconcile.NotEvaluated)...)
 			for _, f := range got.findings {
 				if !strings.Contains(f.Description, old.Name) || !strings.Contains(f.Description, "add it to the auditor's signet.yaml") {

@@ -108,5 +108,6 @@ func TestLoginUnderRemovedRing(t *testing.T) {
 		w.advance(20 * time.Second)
 		w.refresh("s2", "user:alice")
 	})
-	w.compare(t).wantKinds(t, "only the unknown ring", reconcile.NotEvaluated)
+	w.compare(t).wantKinds(t, "an earlier period")
+	w.compareNow(t).wantKinds(t, "only the unknown ring", reconcile.NotEvaluated)
 }

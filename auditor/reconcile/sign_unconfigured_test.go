@@ -58,7 +58,10 @@ func TestKeyThatOnlyReplicasHave(t *testing.T) {
 			test.play(n)
 			n.tick()
 
-			got := compare(t, n.periodConfig(), t.TempDir())
+			cfg := n.periodConfig()
+			cfg.Now = n.now
+
+			got := compare(t, cfg, t.TempDir())
 
 			got.wantKinds(t, name, test.want...)
 			if len(got.findings) > 0 && !strings.Contains(got.findings[0].Description, "github-app") {

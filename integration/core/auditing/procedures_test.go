@@ -52,21 +52,16 @@ func TestLongManualProcedures(t *testing.T) {
 	o.restart(t)
 	o.wantFindings(t, a, "before narrowing", exitFindings, "policy_changed", "not_judged")
 	o.run(t, "vault", "init", "--narrow-policies")
-	got := o.wantFindings(t, a, "after narrowing", exitInconclusive, "not_judged")
-	for _, f := range got.Findings {
-		if !strings.Contains(f.Message, "key rings that are not in signet.yaml, such as "+signingRing) {
-			t.Errorf("after narrowing: unexpected result: %+v", f)
-		}
-	}
+	got := o.wantFindings(t, a, "after narrowing", exitClean)
 	if notes, want := fmt.Sprint(got.Summary["notes"]), "wrote the policy signet-issuer with rules for "+signingRing; !strings.Contains(notes, want) {
 		t.Errorf("after narrowing: no note contains %q: %s", want, notes)
 	}
 
 	// Narrowing the policy a second time does not excuse restoring it.
 	newInsider(o.stack, replicaAddress).postAsRoot(t, issuerPolicy, map[string]any{"policy": oldPolicy})
-	o.wantFindings(t, a, "old policy restored", exitFindings, "policy_changed", "not_judged")
+	o.wantFindings(t, a, "old policy restored", exitFindings, "policy_changed")
 	o.run(t, "vault", "init", "--narrow-policies")
-	o.wantFindings(t, a, "old policy restored and narrowed again", exitFindings, "policy_changed", "not_judged")
+	o.wantFindings(t, a, "old policy restored and narrowed again", exitFindings, "policy_changed")
 }
 
 // An operator carries out the manual's procedures.

@@ -23,16 +23,17 @@ func TestAcceptedDoubtCoversNoForgery(t *testing.T) {
 	for name, accept := range waysToAccept {
 		t.Run(name, func(t *testing.T) {
 			c := newCollector(t, 1)
-			c.configure("name: es", "name: other") // so the job cannot evaluate signatures with es
 			c.appendTo("signet.yaml", "  roles: [signet-issuer]\n")
-			id, _ := c.forge(march(1, 15))
+			id, lines := c.forge(march(1, 15))
+			// The job cannot evaluate a key that neither signet.yaml nor a record names.
+			lines.text = strings.ReplaceAll(lines.text, "sign/es", "sign/other")
 			c.deliver(march(2, 3))
 			const job = "days --until 2026-03-02"
 			clitest.WantContains(t, c.audit(clitest.ExitFailed, job), "ID "+id)
 			accept(c, id)
 			before := testutil.ReadFile(t, "accepted")
 
-			c.configure("name: other", "name: es")
+			c.configure("{name: es", "{name: other}\n  - {name: es")
 			for range 2 { // the first run's result must not widen the line
 				clitest.WantContains(t, c.audit(clitest.ExitFound, job), "undeclared_signature", "ID "+id)
 				c.audit(clitest.ExitFound, checkReport+march1)
