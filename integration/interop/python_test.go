@@ -6,12 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"signet/integration/harness"
 	"signet/testutil"
-	"signet/testutil/doctest"
 )
 
 const pythonExample = "docs/examples/python"
@@ -50,7 +50,8 @@ func TestPythonAPIPassesItsTests(t *testing.T) {
 // if the API goes on to check its scope.
 func (p page) startFlask(t *testing.T) example {
 	t.Helper()
-	return startExample(t, "flask", needFlask(t), "-u", "-c", doctest.Read(t, pythonExample+"/app.py").Text+`
+	source := strings.NewReplacer(p.verifierEdits...).Replace(p.exampleFile(t, "python/app.py"))
+	return startExample(t, "flask", needFlask(t), "-u", "-c", source+`
 import sys
 app = create_app(sys.argv[1], sys.argv[2])
 app.logger.setLevel(logging.ERROR)

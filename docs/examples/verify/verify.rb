@@ -17,7 +17,9 @@ rescue => error
 end
 
 def verify(token)
-  claims, header = JWT.decode(token, nil, true, algorithms: ["ES256"], jwks: KEYS, leeway: 5,
+  _, unverified = JWT.decode(token, nil, false) # the gem would use a key with any listed algorithm
+  keys = ->(options) { { "keys" => KEYS.call(options)["keys"].select { |key| key["alg"] == unverified["alg"] } } }
+  claims, header = JWT.decode(token, nil, true, algorithms: ["ES256"], jwks: keys, leeway: 5,
     iss: "https://tokens.example.com", verify_iss: true, aud: "https://billing.example.com", verify_aud: true)
   raise JWT::DecodeError, "not an access token" unless header["typ"] == "at+jwt"
   claims
