@@ -56,28 +56,27 @@ func TestLongAlgorithmMigration(t *testing.T) {
 			tr.start(t, 2)
 			defer tr.stop() // must run before the restarted replicas are cleaned up
 
-			// Step 2: add the new ring.
-			m.setRings(t, oldRing+newRing)
+			// Step 2: add the new ring, which becomes the default by itself. No replica has
+			// published it for publish_delay before the deadline.
+			m.setRings(t, newRing+oldRing)
 			m.vaultInit(t)
+			deadline := time.Now().Add(migrationTimes.PublishDelay)
 			m.rollingRestart(t)
-
-			// Step 3: wait for verifiers to refresh the JWKS.
+			if n := newTokens.Load(); n > 0 && time.Now().Before(deadline) {
+				t.Errorf("the new ring signed %d tokens before publish_delay had passed", n)
+			}
 			m.useSessionFor(t, migrationTimes.PublishDelay)
-			if n := newTokens.Load(); n > 0 {
-				t.Errorf("the new ring signed %d tokens before any client was moved", n)
+			for i := range m.inService {
+				harness.Eventually(t, 20*time.Second, "the new ring becomes the default", func() bool {
+					return harness.KID(t, m.stack.Signet(i).ClientCredentials(t, m.stack.Demo)) != oldKID
+				})
 			}
 
-			// Step 4: move one client to the new ring, then make that ring the default.
+			// Step 3: remove the old ring once its tokens have expired, and narrow the policies.
 			m.moveOtherClient(t, ring, oldKID)
-			m.setRings(t, newRing+oldRing)
-			m.rollingRestart(t)
-
-			// Step 5: remove the old ring once its tokens have expired.
 			m.useSessionFor(t, migrationTimes.MaxTTL+migrationTimes.ClockSkew)
 			m.setRings(t, newRing)
 			m.rollingRestart(t)
-
-			// Step 7: remove the old ring from the Vault policies.
 			m.vaultInit(t, "--narrow-policies")
 			m.useSessionFor(t, time.Second)
 			tr.stop()

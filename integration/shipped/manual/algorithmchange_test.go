@@ -33,49 +33,27 @@ func TestAlgorithmChange(t *testing.T) {
 	entry := regexp.MustCompile(`\{name: signet-es384, [^}]*`).FindString(section.BlockWith(t, "signet-es384"))
 	newRing := doctest.Replace(t, "rings", c.oldRing, "{name: signet-es256, algorithm: ES256", entry)
 	c.write(t, "old-token", c.host.ClientCredentials(t, c.Demo))
-	var nextMonth int
 
 	for _, step := range inPageOrder(t, section, []pageAction{
-		{"Append one of these entries", func() {
-			c.setAuditRings(t, c.oldRing+newRing)
-			c.setRings(t, c.oldRing+newRing)
-			out := c.asOperator(t).run(t, "signet vault init")
-			expect.Equal(t, "policies that gain the ring", strings.Count(out, "(gains signet-es384)"), 4)
-			c.Restart(t, c.host)
-			c.passNight(t)
-		}},
-		{"putting it first in `rings`", func() {
+		{"Put one of these entries first", func() {
 			oldKID := harness.KID(t, c.host.ClientCredentials(t, c.Demo))
 			c.setRings(t, newRing+c.oldRing)
+			out := c.asOperator(t).run(t, "signet vault init")
+			expect.Equal(t, "policies that gain the ring", strings.Count(out, "(gains signet-es384)"), 4)
 			c.Restart(t, c.host)
 			expect.Equal(t, "kid before publish_delay has passed", harness.KID(t, c.host.ClientCredentials(t, c.Demo)), oldKID)
 			c.passNight(t)
 		}},
-		{"Save its public keys", func() { c.term.run(t, section.BlockWith(t, "curl")) }},
 		{"Remove the old ring from `rings` for the replicas", func() {
+			c.term.run(t, "cp signet.yaml auditor.yaml")
 			c.setRings(t, newRing)
 			c.Restart(t, c.host)
+
+			// The deletion may wait.
 			wantNoText(t, "the output", c.asOperator(t).run(t, "signet vault init --config auditor.yaml"), "the stored text differed")
 			wantNoText(t, "the replicas' keys", c.term.run(t, "signet keys list"), signingKey)
 			wantText(t, "the audit host's keys", c.term.run(t, "signet keys list --config auditor.yaml"), signingKey)
-			c.term.run(t, "signet vault check")
-			c.passNight(t)
 		}},
-		{"stop every published version", func() {
-			c.asKeyOperator(t).run(t, section.BlockWith(t, "min_encryption_version"))
-			status, _ := c.Vault.Do(t, c.Vault.RootToken, http.MethodPost, "transit/sign/"+signingKey, map[string]any{"input": "AA==", "key_version": 1})
-			expect.Equal(t, "the published version signs", status == http.StatusOK, false)
-			c.passNight(t)
-		}},
-		{"you have written the [audit report]", func() {
-			report := c.cleanReport(t, c.midnights)
-			wantText(t, "the report", report, "signet-es256 v1")
-			wantText(t, "the report", report, "signet-es384 v1")
-			nextMonth = len(c.midnights) - 1
-			c.passNight(t)
-		}},
-		{"Archive the audit host's", func() { c.term.run(t, "cp auditor.yaml archived.yaml") }},
-		{"remove the old ring from the audit host's", func() { c.setAuditRings(t, newRing) }},
 		{"permanently delete the old key", func() {
 			wantText(t, "the output", c.term.run(t, section.BlockWith(t, "vault delete")), "(loses signet-es256)")
 			c.passNight(t)
@@ -87,10 +65,13 @@ func TestAlgorithmChange(t *testing.T) {
 	status, _ := c.Vault.Do(t, c.Vault.RootToken, http.MethodGet, "transit/keys/"+signingKey, nil)
 	expect.Equal(t, "the old key's status", status, http.StatusNotFound)
 	c.term.run(t, "signet vault check")
-	c.cleanReport(t, c.midnights[nextMonth:])
-	c.audit(t, "reconcile --config archived.yaml", c.midnights[:nextMonth+1])
-	trace := c.audit(t, "trace old-token --jwks old-jwks.json --config archived.yaml", nil)
-	wantText(t, "the trace", trace, "old-jwks.json")
+
+	// Today's signet.yaml audits the whole change, and the time before it.
+	report := c.cleanReport(t, c.midnights)
+	wantText(t, "the report", report, "signet-es384 v1")
+	wantText(t, "the report", report, "deleted the former key ring signet-es256")
+	c.audit(t, "reconcile", c.midnights[:2])
+	wantText(t, "the trace", c.audit(t, "trace old-token", nil), "from the issuance records")
 }
 
 func newAlgorithmChange(t *testing.T) *algorithmChange {
@@ -114,11 +95,6 @@ func (c *algorithmChange) setRings(t *testing.T, rings string) {
 	c.reconfigure(t, func(string) string { return doctest.Replace(t, "signet.yaml", c.config, c.oldRing, rings) })
 }
 
-func (c *algorithmChange) setAuditRings(t *testing.T, rings string) {
-	t.Helper()
-	c.write(t, "auditor.yaml", doctest.Replace(t, "signet.yaml", c.config, c.oldRing, rings))
-}
-
 // passNight ends a day with a token on each side of midnight, and checks that the day is clean.
 func (c *algorithmChange) passNight(t *testing.T) {
 	t.Helper()
@@ -126,13 +102,13 @@ func (c *algorithmChange) passNight(t *testing.T) {
 	c.midnights = append(c.midnights, time.Now().UTC().Format(time.RFC3339Nano))
 	c.host.ClientCredentials(t, c.Demo)
 
-	c.audit(t, "reconcile --config auditor.yaml", c.midnights[len(c.midnights)-2:])
+	c.audit(t, "reconcile", c.midnights[len(c.midnights)-2:])
 }
 
 // cleanReport returns the report for the time from the first midnight to the last.
 func (c *algorithmChange) cleanReport(t *testing.T, midnights []string) string {
 	t.Helper()
-	out := c.audit(t, "report --reconcile --out report.html --config auditor.yaml", midnights)
+	out := c.audit(t, "report --reconcile --out report.html", midnights)
 	wantText(t, "the report's verdict", out, "\nNo open findings")
 	return string(testutil.ReadFile(t, filepath.Join(c.term.dir, "report.html")))
 }
@@ -147,13 +123,13 @@ func (c *algorithmChange) audit(t *testing.T, command string, midnights []string
 	return c.term.run(t, strings.Join(args, " "))
 }
 
-// A new ring has the default max_ttl, so step 4 would lock out a client with a longer ttl.
+// A new ring has the default max_ttl, so step 2 would lock out a client with a longer ttl.
 func TestAlgorithmChangeChecksLongLifetimes(t *testing.T) {
 	t.Parallel()
 	section := doctest.Read(t, "docs/operate/keys.md").Section(t, "Change the signing algorithm")
 	entry := regexp.MustCompile(`\{name: signet-es384, [^}]*`).FindString(section.BlockWith(t, "signet-es384"))
 	wantText(t, "step 2", section.Section(t, "Step 2: Add the new ring").Text, "`max_ttl`")
-	wantText(t, "step 4", section.Section(t, "Step 4: Move the clients").Text, "`signet serve --check`")
+	wantText(t, "step 2", section.Section(t, "Step 2: Add the new ring").Text, "`signet serve --check`")
 
 	for name, c := range map[string]struct {
 		copied string
