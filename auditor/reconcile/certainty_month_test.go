@@ -509,7 +509,7 @@ func (m *month) upgrade() {
 	}
 }
 
-// upgradeUnshipped starts replicas whose first records are late, so that they look like thieves.
+// upgradeUnshipped starts replicas whose first records are late, so that they look like attackers.
 func (m *month) upgradeUnshipped() {
 	length := tolerated
 	if m.counts[unshippedUpgrades]%2 == 0 {

@@ -108,7 +108,7 @@ func (t *Tail) measure(old *Tail, first bool, now time.Time) (err error) {
 		t.Length = old.Length // gzip and logrotate keep the time
 	case !t.isCompressed():
 		t.Length, err = endOfLines(t.Path, t.Size)
-	case !first:
+	case !first: // the file may still be being compressed, so a damaged end is the reconciler's to report
 		err = t.readText(func(text io.Reader) { t.Length, _ = io.Copy(io.Discard, text) })
 	}
 	if err != nil {

@@ -35,7 +35,7 @@ func (m *watchMetrics) set(s *watch.State, days []*ledger.Day) {
 
 	alarms := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "signet_audit_alarms",
-		Help: "Alarms that nobody has accepted, up to 20 in each series, by level: misuse, unexplained.",
+		Help: "Alarms that have not been accepted, up to 20 in each series, by level: misuse, unexplained.",
 	}, []string{"level", "kind", "sender"})
 	for _, a := range s.Paging() {
 		alarms.WithLabelValues(string(a.Level), string(a.Kind), strings.ToValidUTF8(senderOf(&a), "?")).Inc()
