@@ -46,12 +46,12 @@ type Step struct {
 }
 
 const (
-	beginIncident = "That procedure begins as follows, which logs out all users and invalidates every token. " +
-		"Use a trusted replica's host, and a Vault administrator's token:"
-	continueIncident = "Then complete the procedure, because these commands miss the signer's other credentials, " +
-		"its tokens on other clusters, and the keys of jwts profiles."
+	beginIncident = "Begin as follows, which logs out all users and invalidates every token. " +
+		"Use a trusted replica's host and a Vault administrator's token, and stop if one fails:"
+	continueIncident = "Then complete the procedure, because these commands miss the keys of jwts profiles, and any other " +
+		"credentials of the signer, such as tokens on secondaries. After revoking more, repeat the last two commands."
 	restoreFirst = "All findings about this host fall where its records are missing, so first restore them " +
-		"(docs/operate/alerts.md#signetreconcilefailed). An intruder who stops the shipper looks the same, so if any finding remains, run:"
+		"(docs/operate/alerts.md#signetreconcilefailed). An intruder who stops the shipper looks the same, so if any finding remains:"
 	noHost = "First revoke the signer's Vault credentials as the procedure says, which stops any replica that has them. " +
 		"There is no command here, because Vault's log does not show whose SecretID signed, if any."
 	noAccessor = "First remove the permission to sign from the signer's policies. " +
@@ -81,23 +81,23 @@ func FirstSteps(rows []Row, kind Kind, config *logmerge.File) []Step {
 // maxRevocations limits the steps, because a signer can use a new token for each request.
 const maxRevocations = 20
 
-// revocations returns the distinct steps that lock out the senders. A command can wait until later
+// revocations returns the distinct steps that lock out the senders. A step can wait until later
 // if missing records could explain every finding behind it.
 func revocations(rows []Row, kind Kind) (now, later []Step) {
 	var steps []Step
-	urgent := map[string]bool{} // by command
-	seen := map[Step]bool{}
+	urgent, seen := map[Step]bool{}, map[Step]bool{}
 	for i := range rows {
 		r := &rows[i]
-		urgent[r.Command] = urgent[r.Command] || !r.inGap
-		if step := r.revocation(); r.Kind == kind && step.Text != "" && !seen[step] {
+		step := r.revocation()
+		urgent[step] = urgent[step] || !r.inGap
+		if r.Kind == kind && step.Text != "" && !seen[step] {
 			seen[step] = true
 			steps = append(steps, step)
 		}
 	}
 
 	for _, step := range steps[:min(len(steps), maxRevocations)] {
-		if step.Command && !urgent[step.Text] {
+		if !urgent[step] {
 			later = append(later, Step{Text: restoreFirst}, step)
 		} else {
 			now = append(now, step)

@@ -61,6 +61,11 @@ func TestFirstSteps(t *testing.T) {
 			UndeclaredSignature,
 			append(atOnce("revoke b"), restoreFirst, "revoke a"),
 		},
+		"an unknown host in the gap": {
+			[]Finding{{Kind: UndeclaredSignature, Missing: "records of a"}},
+			UndeclaredSignature,
+			[]string{beginIncident, restoreFirst, noHost, logOut, revokeKeys, continueIncident},
+		},
 		"a gap cannot explain another signer": {
 			[]Finding{{Kind: UndeclaredSignature, Foreign: true, Command: "revoke b", Missing: "records of a"}},
 			UndeclaredSignature,

@@ -123,7 +123,9 @@ func TestDayWhoseLinesArrivedLater(t *testing.T) {
 			for _, line := range []string{"days --until 2026-03-03", "reconcile" + lastMinutes, checkReport + lastMinutes} {
 				out := c.audit(test.code, line)
 				clitest.WantContains(t, withoutZones(out), test.want)
-				wantAbsent(t, out, "restore them")
+				if !strings.Contains(out, "records are missing between") {
+					wantAbsent(t, out, "restore them")
+				}
 			}
 		})
 	}

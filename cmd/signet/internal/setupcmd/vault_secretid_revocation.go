@@ -147,6 +147,9 @@ func (v *revocation) checkHost(keeperOnly bool) error {
 	if !v.hostUnmatched() || (keeperOnly && noLogins) {
 		return nil
 	}
+	if first.allLogins {
+		return fmt.Errorf("host %q may still log in under another name, unless its SecretID has expired: see `%s`", v.host, first.command("list"))
+	}
 	return fmt.Errorf("host %q may still log in under another name: see `%s`, and revoke the Vault tokens of an expired SecretID with `%s`",
 		v.host, first.command("list"), first.command("revoke --logins"))
 }

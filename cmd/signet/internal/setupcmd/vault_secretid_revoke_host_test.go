@@ -39,6 +39,9 @@ func TestRevokeHost(t *testing.T) {
 		"with all logins":  {flags: "--for app1 --logins", revoked: "issuer keeper issuer/app1 keeper/app1 issuer/app2"},
 		"unknown host":     {flags: "--for app3", code: failed, want: "no SecretID for host app3"},
 		"already revoked":  {flags: "--for app1 --keeper", routes: noToken, want: `has no SecretID for host "app1"`},
+		"all logins without a SecretID": {
+			flags: "--for app3 --logins", code: failed, revoked: "issuer/app1 issuer/app2", want: "unless its SecretID has expired",
+		},
 		"mistyped keeper": {
 			flags: "--for ap1 --keeper", code: failed, want: "may still log in under another name",
 		},
