@@ -53,7 +53,7 @@ func (r *run) evaluateUnlistedRings() {
 		}
 
 		if use.droppedAt.After(use.lastRequest) || r.cfg.Now.Sub(use.lastRequest) > stillInUse {
-			r.notes.add("also reconciled the key ring " + key.Name + ", which is not in signet.yaml; its last signature in the log is from " + humanize.Time(use.To))
+			r.notes.add("also reconciled the key ring " + key.Name + ", which is not in signet.yaml, apart from its age and origin; its last signature in the log is from " + humanize.Time(use.To))
 			continue
 		}
 		r.findings.keep(&Finding{

@@ -53,6 +53,7 @@ func TestAlgorithmChange(t *testing.T) {
 			wantNoText(t, "the output", c.asOperator(t).run(t, "signet vault init --config auditor.yaml"), "the stored text differed")
 			wantNoText(t, "the replicas' keys", c.term.run(t, "signet keys list"), signingKey)
 			wantText(t, "the audit host's keys", c.term.run(t, "signet keys list --config auditor.yaml"), signingKey)
+			c.term.run(t, section.BlockWith(t, "min_encryption_version"))
 		}},
 		{"permanently delete the old key", func() {
 			wantText(t, "the output", c.term.run(t, section.BlockWith(t, "vault delete")), "(loses signet-es256)")
@@ -69,6 +70,7 @@ func TestAlgorithmChange(t *testing.T) {
 	// Today's signet.yaml audits the whole change, and the time before it.
 	report := c.cleanReport(t, c.midnights)
 	wantText(t, "the report", report, "signet-es384 v1")
+	wantText(t, "the report", report, "the age of a key is unknown")
 	wantText(t, "the report", report, "deleted the former key ring signet-es256")
 	c.audit(t, "reconcile", c.midnights[:2])
 	wantText(t, "the trace", c.audit(t, "trace old-token", nil), "from the issuance records")
