@@ -36,7 +36,7 @@ func TestRevokeByEmailWritesLogOnce(t *testing.T) {
 	expect.Equal(t, "active after a dry run", f.isActive(tokens[0]), true)
 
 	stdout, stderr := f.sessions(0, "revoke", "--email", strings.ToUpper(address), "--reason", "HR-77", "--yes")
-	clitest.WantContains(t, stdout, "Sessions revoked for user:150: 1.", "Every other session began with another address.")
+	clitest.WantContains(t, stdout, "Sessions revoked for user:150: 1.", "None was missed, because every other session began with another address.")
 	expect.Equal(t, "records", strings.Count(stderr, "--reason=HR-77"), subjects)
 	expect.Equal(t, "the records have the address", strings.Contains(strings.ToLower(stderr), address), false)
 	expect.Equal(t, "entries in the log", f.logged(), subjects)
