@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	incidentLink = "docs/incidents/vault-credentials.md#stolen-credentials-or-compromised-host"
+	incidentLink = "docs/incidents/vault-credentials.md#"
 	onlyMarch2   = " --since 2026-03-02 --until 2026-03-03"
 )
 
@@ -119,7 +119,7 @@ func TestFindingPrintsFirstCommands(t *testing.T) {
 		signer vaultlogtest.Identity
 		want   []string
 	}{
-		"root token":    {manualToken("root"), []string{"disable the Vault account", "logs out all users", bySigner}},
+		"root token":    {manualToken("root"), []string{"disable the Vault account", "#another-signer", "logs out all users", bySigner}},
 		"unlisted role": {vaultlogtest.Identity{Role: "site-b"}, []string{"provide its records", "disable the Vault account", bySigner}},
 		"replica":       {vaultlogtest.Identity{}, []string{"the records of all replicas", "stops any replica", "There is no command"}},
 	} {
