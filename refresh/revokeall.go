@@ -108,13 +108,13 @@ func (s *Store) revokeBatch(ctx context.Context, o Owner, change revokedBeforeCh
 	var removeSIDs []string
 	for i, sid := range sids {
 		r, ok := parseRecord(records[i])
-		inactive := ok && !r.isActive(now)
-		if inactive && r.revoked && r.revokedBefore == change.newTime {
+		inactive, tombstoned := ok && !r.isActive(now), ok && r.revoked
+		if tombstoned && r.revokedBefore == change.newTime {
 			// This change revoked the session, but a concurrent refresh wrote the tombstone
 			// first.
 			revoked++
 		}
-		if ok && r.revoked && o.Subject != "" { // it has no note, so [Store.History] needs the entry
+		if tombstoned && o.Subject != "" { // it has no note, so [Store.History] needs the entry
 			continue
 		}
 		if inactive || isOrphan(entries[i], records[i], now) {

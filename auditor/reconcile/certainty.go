@@ -24,6 +24,9 @@ const (
 	NeedsHistory Certainty = ""
 )
 
+// Pages reports whether an alarm of this certainty needs a person at once.
+func (c Certainty) Pages() bool { return c == Proven || c == Unexplained }
+
 // Certainty classifies f.
 func (f *Finding) Certainty() Certainty {
 	switch {

@@ -30,9 +30,7 @@ type Alarm struct {
 }
 
 // Pages reports whether a needs a person now.
-func (a *Alarm) Pages() bool {
-	return a.Raised && (a.Level == reconcile.Proven || a.Level == reconcile.Unexplained)
-}
+func (a *Alarm) Pages() bool { return a.Raised && a.Level.Pages() }
 
 // isDue reports whether a round should evaluate a again. The pauses grow with the lines that such a
 // round must read, so waiting has a constant cost.

@@ -204,7 +204,7 @@ func (s *status) write(t cli.Table) {
 			t.Heading(l.style, l.title)
 			s.writeAlarms(t, alarms, l.next)
 		}
-		if pages(l.level) {
+		if l.level.Pages() {
 			paging += len(alarms)
 		}
 	}
@@ -221,10 +221,6 @@ func (s *status) write(t cli.Table) {
 	t.Row(style.Cell(verdict + "; watched until " + cli.Time(s.WatchedUntil)))
 }
 
-func pages(level reconcile.Certainty) bool {
-	return level == reconcile.Proven || level == reconcile.Unexplained
-}
-
 // writeAlarms writes alarms and their next steps. If next is empty, each kind has its own advice.
 func (s *status) writeAlarms(t cli.Table, alarms []statusAlarm, next string) {
 	var ids []string
@@ -232,7 +228,7 @@ func (s *status) writeAlarms(t cli.Table, alarms []statusAlarm, next string) {
 	for _, a := range alarms {
 		writeAlarm(t, a.Finding, a.Last)
 		ids = append(ids, a.ID)
-		if pages(a.Level) {
+		if a.Level.Pages() {
 			rows = append(rows, reconcile.Row{Kind: a.Kind, Command: a.Command, Signer: a.Signer})
 		}
 	}
