@@ -70,34 +70,24 @@ func TestUpgradeCheckReadsNewFiles(t *testing.T) {
 	}
 }
 
-// A new release can reject a client that works today. Under the same image, an invalid entry must
-// not block an upgrade that removes another client.
-func TestUpgradeCheckRejectsInvalidClientsForNewImage(t *testing.T) {
-	const (
-		strict   = "serve --check --without-secrets --config /etc/signet/config/signet.yaml"
-		tolerant = "client list --config /etc/signet/config/signet.yaml"
-	)
+// A replica would only stop the client of an invalid entry, but the upgrade must not deploy one.
+func TestUpgradeCheckRejectsInvalidClients(t *testing.T) {
+	const want = "serve --check --without-secrets --config /etc/signet/config/signet.yaml"
 	running := &apps.Deployment{ObjectMeta: meta.ObjectMeta{Name: "signet"}}
-	running.Spec.Template.Spec.Containers = []core.Container{{Name: "proxy", Image: "signet:2"}, {Name: "signet", Image: "signet:1"}}
+	running.Spec.Template.Spec.Containers = []core.Container{{Name: "signet", Image: "signet:1"}}
 	cluster := newFakeCluster(t, running)
 
-	for name, c := range map[string]struct {
-		cluster      fakeCluster
-		values, want string
-	}{
-		"same image":         {cluster, "image: {tag: '1'}", tolerant},
-		"new tag":            {cluster, "image: {tag: '2'}", strict},
-		"new digest":         {cluster, "image: {tag: '1', digest: 'sha256:a'}", strict},
-		"same image in pod":  {cluster, "pod: {containers: [{name: signet, image: 'signet:1'}]}", tolerant},
-		"deleted Deployment": {newFakeCluster(t), "image: {tag: '1'}", strict},
+	for name, values := range map[string]string{
+		"same image": "image: {tag: '1'}",
+		"new image":  "image: {tag: '2'}",
 	} {
 		t.Run(name, func(t *testing.T) {
-			files, err := c.cluster.upgrade("signet", loadValues(t, "minimal", c.values))
+			files, err := cluster.upgrade("signet", loadValues(t, "minimal", values))
 			if err != nil {
 				t.Fatal(err)
 			}
 			args := find[*batch.Job](t, decode(t, files), "signet-check").Spec.Template.Spec.Containers[0].Args
-			expect.Equal(t, "the job's command", strings.Join(args, " "), c.want)
+			expect.Equal(t, "the job's command", strings.Join(args, " "), want)
 		})
 	}
 }

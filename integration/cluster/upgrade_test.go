@@ -180,7 +180,8 @@ func (u *upgradeTest) changeClients() {
 	invalidEntry, _ := u.newClient("invalid")
 	invalidEntry = doctest.Replace(u.t, "the entry", invalidEntry, "grants:", "nonsense:")
 	u.setValues("clients:\n" + u.loadEntry + addedEntry + invalidEntry)
-	u.run(u.upgradeCommand(""))
+	u.wantRejected("", "pre-upgrade hooks failed")
+	u.run(u.upgradeCommand("--set upgradeCheck.enabled=false"))
 	u.syncClients()
 	for ip := range strings.FieldsSeq(before) {
 		for credentials, want := range map[string]string{addedCredentials: "200", u.retiredCredentials: "401"} {
@@ -190,6 +191,9 @@ func (u *upgradeTest) changeClients() {
 	if after := u.run(listReplicas); after != before {
 		u.t.Errorf("the replicas were replaced: got addresses %s, want %s", after, before)
 	}
+
+	// The invalid entry would stop every later upgrade.
+	u.setValues("clients:\n" + u.loadEntry + addedEntry)
 }
 
 // rotateKey runs `signet keys` on this machine, with the changes to signet.yaml that the guide
