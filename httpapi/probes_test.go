@@ -111,14 +111,28 @@ func TestLoadBalancerProbe(t *testing.T) {
 func TestRootDoesNotAdmitGatewaysCallers(t *testing.T) {
 	t.Parallel()
 	s := newTestServer(t)
-	for target, want := range map[string]int{
-		"/?audience=api&scope=read": http.StatusBadRequest,
-		"/?scope=read&audience=api": http.StatusBadRequest,
-		"/?source=monitor":          http.StatusOK,
+	for name, c := range map[string]struct {
+		method, target, authorization string
+		want                          int
+	}{
+		"audience first":       {http.MethodGet, "/?audience=api&scope=read", "", http.StatusBadRequest},
+		"audience last":        {http.MethodGet, "/?scope=read&audience=api", "", http.StatusBadRequest},
+		"bearer token":         {http.MethodGet, "/", "Bearer a.b.c", http.StatusBadRequest},
+		"lowercase scheme":     {http.MethodHead, "/?scope=read", "bearer a.b.c", http.StatusBadRequest},
+		"DPoP token":           {http.MethodOptions, "/", "DPoP a.b.c", http.StatusBadRequest},
+		"monitor":              {http.MethodGet, "/?source=monitor", "", http.StatusOK},
+		"monitor's Basic auth": {http.MethodGet, "/", basicAuth("monitor", "secret"), http.StatusOK},
 	} {
-		if w := s.send(request(http.MethodGet, target, "")); w.Code != want {
-			t.Errorf("GET %s: got status %d, want %d", target, w.Code, want)
-		}
+		t.Run(name, func(t *testing.T) {
+			r := request(c.method, c.target, "")
+			if c.authorization != "" {
+				r.Header.Set("Authorization", c.authorization)
+			}
+
+			if w := s.send(r); w.Code != c.want {
+				t.Errorf("got status %d, want %d", w.Code, c.want)
+			}
+		})
 	}
 }
 
