@@ -31,7 +31,7 @@
 // # Shared files
 //
 // state.go combines a ring in Vault with its metadata in Redis, and ringreads.go reads several
-// rings for a revocation. othervault.go handles a Vault that the replicas may not use, and
-// identity.go checks that it has their keys. step.go describes a write, lock.go locks a ring, and
-// permissions.go finds the permissions that the operator's token lacks for a plan.
+// rings for a revocation. othervault.go helps to list a Vault that the replicas may not use.
+// step.go describes a write, lock.go locks a ring, and permissions.go finds the permissions that
+// the operator's token lacks for a plan.
 package keyadmin

@@ -98,8 +98,6 @@ func TestRevokeListsLostKIDs(t *testing.T) {
 		"older versions only": {opts: keyadmin.RevokeOptions{Ring: "es", Version: 1, All: true}},
 		"forged":              {opts: all, prepare: func(f *fixture) { f.redis.KIDs.Set("es", 2, f.kid("other", 1)) }},
 		"unreadable ring":     {opts: all, prepare: func(f *fixture) { f.vault.DeleteKey("other") }, wantErr: true},
-		"different Vault":     {opts: all, prepare: func(f *fixture) { f.cfg.OtherVault = true }},
-		"another address":     {opts: all, prepare: func(f *fixture) { f.cfg.OtherVault = true; f.record(1) }, want: true},
 		"possible successor":  {opts: all, prepare: func(f *fixture) { mark(f); f.deny(rotatePath) }, wantErr: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -192,20 +190,8 @@ func TestOtherVaultIgnoresVersionsInRedis(t *testing.T) {
 	f.vault.Retire("es", 2)
 	f.redis.KIDs.Set("es", 1, unknownKID)
 	f.redis.Revoked.Set(unknownKID, redisstate.Revocation{Ring: "es", Version: 1, At: f.now.Add(-time.Hour)})
-	if removed := f.planTrim().Removed; len(removed) != 1 || removed[0].KID != "" {
-		t.Errorf("the trim would report %+v, want one version without a kid", removed)
-	}
 	if l := f.list(); l.Complete || l.Revoked[0].Untrimmed {
 		t.Errorf("got %+v, want no claim about the revoked key", l)
-	}
-	f.mustRevoke(keyadmin.RevokeOptions{KIDs: []string{unknownKID}})
-	f.wantState("es", state{Latest: 3, MinDec: 2, MinEnc: 2})
-
-	kid := f.kid("es", 2)
-	f.mustRevoke(keyadmin.RevokeOptions{Version: 2})
-	list, _ := f.redis.Revoked.List(t.Context())
-	if entry, ok := list[kid]; !ok || entry.Version != 0 {
-		t.Errorf("got %+v, %t; want an entry without a version", entry, ok)
 	}
 }
 
@@ -225,22 +211,20 @@ func TestOverriddenAddressOfSameVault(t *testing.T) {
 		if got := f.list().Complete; got != same {
 			t.Errorf("same Vault = %t: got Complete = %t", same, got)
 		}
-		_, _, err := f.revoke(keyadmin.RevokeOptions{Version: 1})
-		if listed := slices.Contains(f.redis.Revoked.Get(), kid); listed != same || (err == nil) != same {
-			t.Errorf("same Vault = %t: got listed = %t and error %v", same, listed, err)
+		if got := findVersion(t, f.list(), "hs", 1).KID; (got == kid) != same {
+			t.Errorf("same Vault = %t: got the kid %q for version 1", same, got)
 		}
 	}
 }
 
 // Vault does not list a retired version, so only Redis has its kid.
-func TestRevokeRetiredVersionAtAnotherAddress(t *testing.T) {
+func TestRevokeRetiredVersionWithRecordedKID(t *testing.T) {
 	t.Parallel()
 	for _, byKID := range []bool{false, true} {
 		f := newThreeVersionFixture(t)
 		kid := f.record(1)
 		f.record(2)
 		f.vault.Retire("es", 2)
-		f.cfg.OtherVault = true
 		opts := keyadmin.RevokeOptions{Version: 1}
 		if byKID {
 			opts = keyadmin.RevokeOptions{KIDs: []string{kid}}

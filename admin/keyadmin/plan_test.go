@@ -238,11 +238,8 @@ func TestRetirementIsRecorded(t *testing.T) {
 		wantRecorded int    // the min_decryption_version expected in Redis, if any
 		wantLog      string // text that the log must contain
 	}{
-		"same Vault as the replicas": {
+		"Redis available": {
 			prepare: func(*fixture) {}, wantRecorded: 2, wantLog: "public_key",
-		},
-		"different Vault": {
-			prepare: func(f *fixture) { f.cfg.OtherVault = true }, wantLog: "public_key",
 		},
 		"Redis unavailable": {
 			prepare: func(f *fixture) { f.redis.Retirements.Fail(errDown) }, wantLog: "cannot record the retirement in Redis",
@@ -277,16 +274,13 @@ func TestRotationForgetsRetirementOfLostVersion(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		recorded, want int
-		otherVault     bool
 	}{
 		"Vault has lost the version": {recorded: 2},
 		"Vault has the version":      {recorded: 1, want: 1},
-		"different Vault":            {recorded: 2, want: 2, otherVault: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t, ringConfig("hs", signer.HS256))
-			f.cfg.OtherVault = c.otherVault
 			if err := f.redis.Retirements.Save(t.Context(), "hs", c.recorded, "kid"); err != nil {
 				t.Fatal(err)
 			}

@@ -125,7 +125,6 @@ func TestRevokeAllKeepsOnlyRecentSuccessors(t *testing.T) {
 		"selected explicitly":            {signer.ES256, func(*fixture) {}, keyadmin.RevokeOptions{All: true, Version: 2}, 3},
 		"followed by a regular rotation": {signer.ES256, func(f *fixture) { f.vault.Rotate("hs") }, revokeAll, 4},
 		"not marked as a successor":      {signer.ES256, func(f *fixture) { f.redis.Revoked.ClearSuccessors() }, revokeAll, 3},
-		"different Vault":                {signer.ES256, func(f *fixture) { f.cfg.OtherVault = true }, revokeAll, 3},
 		"HS256, no creation time":        {signer.HS256, func(*fixture) {}, revokeAll, 3},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -58,13 +58,12 @@ func (o *Operator) readRings(ctx context.Context, states ringStates, rings []vau
 }
 
 // readRingAfterKIDs is like readRing, but loads the recorded kids first. In the other order, a
-// version that is created in between would look like one that Vault has lost. It
-// discards those kids unless the ring is known to be the replicas'.
+// version that is created in between would look like one that Vault has lost.
 func (o *Operator) readRingAfterKIDs(ctx context.Context, ring *vaultkeys.RingConfig, hurried bool) (*ringState, error) {
-	recorded, loadErr := o.loadKIDs(ctx, &o.replicas, ring.Name)
+	recorded, loadErr := o.loadKIDs(ctx, &o.cfg.Shared, ring.Name)
 	state, err := o.readRing(ctx, ring, hurried)
-	if err != nil || state.otherVault {
-		return state, err
+	if err != nil {
+		return nil, err
 	}
 	state.noteRedisError(kidsUnavailableNote, loadErr)
 	state.recordedKIDs = func() map[int]string { return recorded }

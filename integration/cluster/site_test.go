@@ -27,6 +27,7 @@ type site struct {
 	*shell
 	guide     doctest.Page
 	vault     *hashicorp.Client // has the root token
+	vaultAddr string            // as the pods reach it
 	redisAddr string            // as the pods reach it
 	values    map[string]any    // the contents of values.yaml
 	started   time.Time
@@ -90,9 +91,9 @@ func (s *site) startServers() {
 	s.vault.ClearNamespace()
 	s.vaultWrite("sys/audit/file", map[string]any{"type": "file", "options": map[string]string{"file_path": "/vault/logs/audit.log"}})
 
-	vaultAddr := net.JoinHostPort(s.serviceIP("servers", "vault"), "8200")
+	s.vaultAddr = net.JoinHostPort(s.serviceIP("servers", "vault"), "8200")
 	s.setValues(s.guide.Code(t, "Install the Helm chart", 0,
-		"https://vault.example.com:8200", `"http://`+vaultAddr+`", insecure: true`, "redis.example.com:6379", s.redisAddr))
+		"https://vault.example.com:8200", `"http://`+s.vaultAddr+`", insecure: true`, "redis.example.com:6379", s.redisAddr))
 	s.setValues(`
 resources: {requests: {cpu: 100m}}
 config:
@@ -178,10 +179,20 @@ func (s *site) initVault(signet, deploy string) {
 	s.vaultWrite("sys/policies/acl/signet-operator", map[string]any{"policy": s.run("cat " + deploy + "/vault/operator.hcl")})
 	operator := "export VAULT_TOKEN=" + s.vaultToken("signet-operator") + "\n"
 	for line := range strings.Lines(s.guide.BlockWith(s.t, "--keeper-bound-to", "signet vault init", "'"+signet+"' vault init")) {
+		if strings.Contains(line, " vault init ") {
+			s.useForwardedVault()
+		}
 		if !strings.HasPrefix(line, "vault ") {
 			s.run(operator + line)
 		}
 	}
+}
+
+// useForwardedVault replaces the pods' address for Vault in the saved signet.yaml, as the guide says.
+func (s *site) useForwardedVault() {
+	s.t.Helper()
+	config := string(testutil.ReadFile(s.t, filepath.Join(s.dir, "signet.yaml")))
+	s.write("signet.yaml", doctest.Replace(s.t, "signet.yaml", config, "http://"+s.vaultAddr, s.vault.Address()))
 }
 
 // setValues merges text into values.yaml. Lists are replaced.

@@ -205,6 +205,7 @@ func (u *upgradeTest) rotateKey() {
 		u.redisAddr, u.forward("kubectl -n servers port-forward redis :6379"),
 		"/etc/signet/secrets/ca/ca.crt", filepath.Join(u.dir, "tls.crt"),
 		"/etc/signet/secrets/signet-redis", u.dir))
+	u.useForwardedVault()
 	u.run("VAULT_TOKEN=" + u.vaultToken("signet-key-operator") + " signet keys rotate --ring signet-es384 --yes")
 	u.await("kubectl -n servers logs traffic --tail=10 | grep -c -e '"+oldKID+"' || true", `^0\n$`)
 }

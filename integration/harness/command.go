@@ -19,8 +19,8 @@ type Command struct {
 }
 
 // Run runs a command to completion. The command uses the Vault address from its
-// configuration file unless c.Env sets VAULT_ADDR. Run fails the test if the command prints
-// c.VaultToken or reports a data race.
+// configuration file, unless it only reads and c.Env sets VAULT_ADDR. Run fails the test if the
+// command prints c.VaultToken or reports a data race.
 func (c Command) Run(t testing.TB, args ...string) Result {
 	t.Helper()
 	program := c.Program

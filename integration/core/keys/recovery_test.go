@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,11 +37,19 @@ func newRecoveryDrill(t *testing.T, options *harness.Options) *recoveryDrill {
 	return &recoveryDrill{Stack: stack, replicas: []*harness.Signet{stack.Signet(0), stack.Signet(1)}}
 }
 
-// run runs a command. A nonempty vaultAddr overrides the configured address.
-func (d *recoveryDrill) run(t *testing.T, vaultAddr string, args ...string) harness.Result {
+// run runs a command with the replicas' configuration.
+func (d *recoveryDrill) run(t *testing.T, args ...string) harness.Result {
 	t.Helper()
-	command := harness.Command{VaultToken: d.Vault.RootToken, Env: []string{"VAULT_ADDR=" + vaultAddr}}
-	return command.Run(t, append(args, "--config", d.Config(0))...)
+	return harness.Command{VaultToken: d.Vault.RootToken}.Run(t, append(args, "--config", d.Config(0))...)
+}
+
+// copyConfig returns the path of a copy of the stack's configuration that names another address for
+// Vault.
+func copyConfig(t *testing.T, stack *harness.Stack, address string) string {
+	t.Helper()
+	path := filepath.Join(filepath.Dir(stack.Config(0)), "copy.yaml")
+	testutil.WriteFile(t, path, strings.Replace(string(testutil.ReadFile(t, stack.Config(0))), "http://"+stack.VaultLink.Addr, address, 1))
+	return path
 }
 
 func (d *recoveryDrill) logOutAllUsers(t *testing.T) {
@@ -117,7 +126,7 @@ func (d *recoveryDrill) findings(t *testing.T) (kinds []string, output string) {
 		args = append(args, flag, testutil.TempFile(t, "copy.log", string(text[:bytes.LastIndexByte(text, '\n')+1])))
 		flag = "--records"
 	}
-	result := d.run(t, "", args...)
+	result := d.run(t, args...)
 	var report struct{ Findings []struct{ Kind string } }
 	if err := json.Unmarshal([]byte(result.Stdout), &report); err != nil {
 		t.Fatalf("%v\n%s", err, result.Output())
@@ -140,7 +149,7 @@ func TestLongRestoreVault(t *testing.T) {
 	revoked := []string{first.IssueWithRing(t, d.Demo, "user:alice", esRing), first.IssueWithRing(t, d.Demo, "user:alice", hsRing)}
 	_, loggedOut := first.StartSession(t, d.Demo, "user:alice")
 	snapshot := d.Vault.Snapshot(t)
-	d.run(t, "", "keys", "revoke", "--all", "--yes").Want(t, 0)
+	d.run(t, "keys", "revoke", "--all", "--yes").Want(t, 0)
 	d.logOutAllUsers(t)
 	d.atEachReplica(t, "the replica has the new MAC key", func(s *harness.Signet) bool {
 		return strings.Contains(s.Ops(t, "/metrics"), "\nsignet_mackey_version 2\n")
@@ -151,25 +160,26 @@ func TestLongRestoreVault(t *testing.T) {
 	// Restore Vault out of Signet's reach, and compare the kids.
 	d.disconnectVault(t)
 	d.Vault.Restore(t, snapshot, func() bool { return d.Vault.Latest(t, esRing) == 1 })
-	listing := d.run(t, d.Vault.Addr, "keys", "list").Want(t, 0).Stdout
+	operator := harness.Command{VaultToken: d.Vault.RootToken, Env: []string{"VAULT_ADDR=" + d.Vault.Addr}}
+	listing := operator.Run(t, "keys", "list", "--config", copyConfig(t, d.Stack, d.Vault.Addr)).Want(t, 0).Stdout
 	if kid := harness.KID(t, lostKeyToken); strings.Contains(listing, kid) || !slices.Contains(first.KIDs(t), kid) {
 		t.Fatalf("want kid %s only in the JWKS:\n%s", kid, listing)
 	}
 
 	// Repeat the revocations and the logout.
-	commands := regexp.MustCompile(`STILL IN RING .*; run: signet (.*) --config`).FindAllStringSubmatch(listing, -1)
+	commands := regexp.MustCompile(`STILL IN RING .*; run: signet (.*) --config (.*)`).FindAllStringSubmatch(listing, -1)
 	if len(commands) != len(revoked) {
 		t.Fatalf("want a command for each revoked key:\n%s", listing)
 	}
 	for _, command := range commands {
-		d.run(t, d.Vault.Addr, strings.Fields(command[1]+" --yes")...).Want(t, 0)
+		operator.Run(t, append(strings.Fields(command[1]), "--yes", "--config", strings.Trim(command[2], "' "))...).Want(t, 0)
 	}
 	d.logOutAllUsers(t)
 
 	// Reconnect, repair and verify.
 	d.VaultLink.Restore()
-	d.run(t, "", "vault", "init").Want(t, 0)
-	d.run(t, "", "vault", "check").Want(t, 0)
+	d.run(t, "vault", "init").Want(t, 0)
+	d.run(t, "vault", "check").Want(t, 0)
 	d.Restart(t, d.replicas[1]) // it then knows only what Vault has now
 	d.wantAgreement(t)
 	d.wantLoggedOut(t, loggedOut)
@@ -191,7 +201,7 @@ func TestLongRevokeAllAfterRestore(t *testing.T) {
 	t.Parallel()
 	d := newRecoveryDrill(t, &harness.Options{Raft: true})
 	snapshot := d.Vault.Snapshot(t)
-	d.run(t, "", "keys", "revoke", "--all", "--yes").Want(t, 0)
+	d.run(t, "keys", "revoke", "--all", "--yes").Want(t, 0)
 	token := d.replicas[0].IssueWithRing(t, d.Demo, "user:alice", esRing)
 	lost := harness.KID(t, token)
 
@@ -202,11 +212,11 @@ func TestLongRevokeAllAfterRestore(t *testing.T) {
 		return err == nil && recorded[2] != "" && recorded[2] != lost
 	})
 
-	d.run(t, "", "keys", "revoke", "--ring", esRing, "--all", "--yes").Want(t, 1, " --kid "+lost+"\n")
-	d.run(t, "", "keys", "revoke", "--kid", lost, "--yes").Want(t, 0)
+	d.run(t, "keys", "revoke", "--ring", esRing, "--all", "--yes").Want(t, 1, " --kid "+lost+"\n")
+	d.run(t, "keys", "revoke", "--kid", lost, "--yes").Want(t, 0)
 
 	d.atEachReplica(t, "the lost key's token is inactive", func(s *harness.Signet) bool { return d.introspect(t, s, token) == false })
-	d.run(t, "", "keys", "revoke", "--all", "--yes").Want(t, 0)
+	d.run(t, "keys", "revoke", "--all", "--yes").Want(t, 0)
 }
 
 // TestLongRecoverWithoutVaultBackup follows "Recover without a Vault backup". An empty Vault
@@ -233,8 +243,8 @@ func TestLongRecoverWithoutVaultBackup(t *testing.T) {
 	d.Vault = harness.NewVault(t)
 	backend.Store(&url.URL{Scheme: "http", Host: strings.TrimPrefix(d.Vault.Addr, "http://")})
 	d.Vault.EnableAudit(t)
-	d.run(t, "", "vault", "init", "--credentials-dir", d.CredentialsDir).Want(t, 0)
-	d.run(t, "", "vault", "check").Want(t, 0)
+	d.run(t, "vault", "init", "--credentials-dir", d.CredentialsDir).Want(t, 0)
+	d.run(t, "vault", "check").Want(t, 0)
 
 	d.atEachReplica(t, "the replica raises key_changed for every key", func(s *harness.Signet) bool {
 		const kind = `kind="key_changed"`

@@ -86,12 +86,12 @@ func TestRevokeWhileVaultIsSealed(t *testing.T) {
 	} {
 		token := replica.ClientCredentials(t, stack.Demo)
 		sealed := make(chan struct{})
-		address := newSealingProxy(t, stack.Vault, c.sealTrigger, sealed)
+		config := copyConfig(t, stack, newSealingProxy(t, stack.Vault, c.sealTrigger, sealed))
 
 		result := make(chan harness.Result, 1)
 		go func() {
-			result <- harness.Command{VaultToken: stack.Vault.RootToken, Env: []string{"VAULT_ADDR=" + address}}.
-				Run(t, "keys", "revoke", "--config", stack.Config(0), "--kid", harness.KID(t, token), "--yes")
+			result <- harness.Command{VaultToken: stack.Vault.RootToken}.
+				Run(t, "keys", "revoke", "--config", config, "--kid", harness.KID(t, token), "--yes")
 		}()
 		<-sealed
 		if c.wantCode != 0 { // the command does not wait for Vault

@@ -49,7 +49,7 @@ func TestCheckRemedies(t *testing.T) {
 	}
 	run := func(command string) {
 		t.Helper()
-		env := []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "VAULT_ADDR=" + stack.Vault.Addr}
+		env := []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "VAULT_ADDR=http://" + stack.VaultLink.Addr}
 		harness.Command{Program: "sh", VaultToken: admin.VaultToken, Env: env}.Run(t, "-c", command).Want(t, 0)
 	}
 	restart := func(string) { stack.Restart(t, stack.Signet(0)) }

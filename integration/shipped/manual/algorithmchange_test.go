@@ -84,7 +84,7 @@ func newAlgorithmChange(t *testing.T) *algorithmChange {
 	}
 	in := &incident{Stack: harness.New(t, &harness.Options{Audit: true, Keeper: true, RetryOn503: true, Times: &times})}
 	in.host = in.Signet(0)
-	in.term = newTerminal(t, filepath.Dir(in.Config(0))).withVault(in.Vault, in.Vault.RootToken)
+	in.term = newTerminal(t, filepath.Dir(in.Config(0))).withStack(in.Stack, in.Vault.RootToken)
 
 	c := &algorithmChange{incident: in, config: string(testutil.ReadFile(t, in.Config(0)))}
 	c.oldRing = regexp.MustCompile(`(?m)^  - \{name: signet-es256.*\n`).FindString(c.config)

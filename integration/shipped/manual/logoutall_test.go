@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"signet/integration/harness"
+	"signet/testutil"
 	"signet/testutil/doctest"
 )
 
@@ -105,7 +106,8 @@ func (in *incident) logOutSlowly(t *testing.T, between func()) {
 
 	term := in.term
 	term.env = slices.Concat(term.env, []string{"VAULT_ADDR=" + proxy.URL})
-	command := term.start(t, confirmed(in.page.Section(t, logoutSection).Commands(t)))
+	in.write(t, "proxy.yaml", strings.Replace(string(testutil.ReadFile(t, in.Config(0))), "http://"+in.VaultLink.Addr, proxy.URL, 1))
+	command := term.start(t, strings.TrimSpace(confirmed(in.page.Section(t, logoutSection).Commands(t)))+" --config proxy.yaml")
 	harness.Eventually(t, time.Minute, "the command sends its second write", held.Load)
 	between()
 	release()

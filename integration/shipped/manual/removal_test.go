@@ -39,7 +39,7 @@ func TestDocumentedRemoval(t *testing.T) {
 	}
 
 	page := doctest.Read(t, "docs/operate/removal.md").WithIssuer(removed.Signet(0).URL)
-	term := newTerminal(t, filepath.Dir(removed.Config(0))).withVault(vault, vault.RootToken)
+	term := newTerminal(t, filepath.Dir(removed.Config(0))).withStack(removed, vault.RootToken)
 	testutil.WriteIn(t, term.dir, "signet.yaml", testutil.ReadFile(t, removed.Config(0)))
 	if jwks := term.run(t, page.Section(t, "Stop the deployment").Commands(t)+"\ncat jwks.json"); !strings.Contains(jwks, harness.KID(t, token)) {
 		t.Errorf("the saved JWKS lacks the signing key: %s", jwks)

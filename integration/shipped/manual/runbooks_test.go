@@ -25,6 +25,7 @@ func TestRunbooks(t *testing.T) {
 	}
 
 	setup := "cd " + devstack.Dir + "\n. ./env\nPATH=" + programs + ":$PATH\n" + `
+cp -p signet.yaml restored.yaml
 signet client add orders --audience https://api.example.com
 signet vault secret-id new --for app2
 signet vault secret-id new --for app2 --keeper
@@ -43,7 +44,7 @@ log_in '{"subject": "user:alice@example.com", "refresh": true}'
 		readIncidents(t).Commands(t) + "cd " + devstack.Dir + "\n"
 	commands := doctest.Read(t, "docs/operate/keys.md").Commands(t) + incidents + awaitNewKey + doctest.Read(t, "docs/operate/recovery.md").Section(t, "Restore Vault").Commands(t)
 	commands = strings.NewReplacer(
-		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL", "https://restored.example.com:8200", "$VAULT_ADDR",
+		"--for HOST", "--for app2", "https://tokens.example.com", "$SIGNET_URL",
 		"--reason HR-77\n", "--reason HR-77\n"+theft,
 		"audit tokens ", "audit tokens --records "+filepath.Join(devstack.Dir, "logs", "issuance.jsonl")+" ", // this is no audit host
 	).Replace(commands)

@@ -28,7 +28,7 @@ func TestDocumentedTwoSiteRevocation(t *testing.T) {
 	stack := harness.New(t, &harness.Options{RetryOn503: true, EditConfig: func(config string) string { return redisReplacer.Replace(config) }})
 	redisReplacer = strings.NewReplacer(`"`+stack.RedisLink.Addr+`"`, `"`+harness.NewRedis(t).Addr+`"`)
 	stack.StartSignet(t).WaitReady(t)
-	term := newTerminal(t, filepath.Dir(stack.Config(0))).withVault(stack.Vault, stack.Vault.NewToken(t, "signet-key-operator"))
+	term := newTerminal(t, filepath.Dir(stack.Config(0))).withStack(stack, stack.Vault.NewToken(t, "signet-key-operator"))
 
 	type site struct {
 		name                    string

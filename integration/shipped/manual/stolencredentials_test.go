@@ -124,7 +124,7 @@ func newIncident(t *testing.T, raft bool) *incident {
 		EditConfig: func(config string) string { return in.editConfig(config) },
 	})
 	in.host, in.loginService = in.Signet(0), in.Other
-	in.term = newTerminal(t, filepath.Dir(in.Config(0))).withVault(in.Vault, in.Vault.RootToken)
+	in.term = newTerminal(t, filepath.Dir(in.Config(0))).withStack(in.Stack, in.Vault.RootToken)
 	in.term.checkStderr = wantNoWarning
 	in.write(t, "signet.yaml", string(testutil.ReadFile(t, in.Config(0))))
 	return in

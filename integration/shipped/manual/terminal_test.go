@@ -51,6 +51,13 @@ func (term terminal) withVault(vault *harness.Vault, token string) terminal {
 	return term
 }
 
+// withStack is like withVault, but uses the address in the stack's configuration, because signet
+// changes Vault through no other.
+func (term terminal) withStack(stack *harness.Stack, token string) terminal {
+	term.env = slices.Concat(term.env, []string{"VAULT_ADDR=http://" + stack.VaultLink.Addr, "VAULT_TOKEN=" + token})
+	return term
+}
+
 // fakeSudo runs a command as the current user.
 const fakeSudo = `#!/bin/sh
 [ "$1" != -E ] || shift

@@ -89,7 +89,7 @@ func TestTraceReadsKeysOfProfiles(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	keys, err := readVaultKeys(t.Context(), cli.AsOperator(newTraceCommand(), cfg), nil)
+	keys, err := readVaultKeys(t.Context(), cli.AsReader(newTraceCommand(), cfg), nil)
 
 	if err != nil || len(keys) != 2 || keys[1].KeyID != "" {
 		t.Errorf("got keys %+v and error %v, want the ring's key, and the profile's without a kid", keys, err)

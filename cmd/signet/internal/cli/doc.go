@@ -28,8 +28,8 @@
 //   - flags.go, logflags.go, commands.go and errors.go parse and check the command line, and
 //     help.go and completion.go describe it.
 //   - prompt.go asks for confirmation. input.go and files.go read tokens and clients files.
-//   - The operator*.go files connect to Vault with the operator's token, and override.go says
-//     when the environment selects another Vault than the configuration. servicelogin.go connects
+//   - The operator*.go files connect to Vault with the operator's token, and override.go keeps
+//     a command from changing another Vault than the configured one. servicelogin.go connects
 //     with Signet's own credentials.
 //   - auditrecord.go records what a command has changed.
 //   - audithost.go, certificates.go and unusedredis.go hold messages that several commands give.

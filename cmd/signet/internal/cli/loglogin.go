@@ -11,14 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"signet/config"
-	"signet/internal/envvar"
 	"signet/server/connect"
 	"signet/vaultkeys/revocationlog"
 	"signet/vaultkeys/vaultapi"
 )
 
-// A LogLogin gives a command access to the revocation log. It uses the operator's token if there
-// is one, and the host's own login otherwise or if Vault refuses that token.
+// A LogLogin gives a command access to the revocation log in the configured Vault. It uses the
+// operator's token, or else the host's own login: if there is no token, if the environment selects
+// another Vault for it, or if Vault refuses it.
 //
 // It logs in only at the first request, so that Vault cannot delay a revocation in Redis.
 type LogLogin struct {
@@ -29,32 +29,14 @@ type LogLogin struct {
 	cleanup func()
 }
 
-// A LogVault says whose log a command writes if VAULT_ADDR or VAULT_NAMESPACE overrides the
-// configuration, and so may select another deployment's Vault or a restored copy.
-type LogVault int
-
-const (
-	// ConfiguredVault is for a command that changes only the configured Redis. The host's login
-	// comes first.
-	ConfiguredVault LogVault = iota
-	// OperatorsVault is for a command that changes keys in the Vault that the variables select. It
-	// uses only the operator's token.
-	OperatorsVault
-)
-
 // NewLogLogin returns a login for cfg's log. The caller must close it.
-func NewLogLogin(cmd *cobra.Command, cfg *config.Config, vault LogVault, logger *slog.Logger) *LogLogin {
+func NewLogLogin(cmd *cobra.Command, cfg *config.Config, logger *slog.Logger) *LogLogin {
 	operator := AsOperator(cmd, cfg)
 	openService, cleanup := ServiceLogins(cmd, cfg.Vault)
 	l := &LogLogin{cleanup: cleanup, logins: []func() (*vaultapi.Conn, error){
-		sync.OnceValues(func() (*vaultapi.Conn, error) { return operator.Open(CheckTimeout) }),
+		sync.OnceValues(func() (*vaultapi.Conn, error) { return operator.Open(cmd.Context(), CheckTimeout) }),
 		sync.OnceValues(func() (*vaultapi.Conn, error) { return openService(cfg.Vault.Auth) }),
 	}}
-	if operator.Overridden() && vault == OperatorsVault {
-		l.logins = l.logins[:1]
-	} else if operator.Overridden() {
-		slices.Reverse(l.logins)
-	}
 	l.Log = connect.RevocationLog(cfg, l, logger, nil)
 	return l
 }
@@ -100,7 +82,7 @@ func isRefusal(err error) bool {
 // LogRemedy says what to do after err kept a command from writing the revocation log.
 func LogRemedy(cfg *config.Config, err error) string {
 	if errors.Is(err, errNoLogLogin) {
-		return "run the command again on a Signet host as root and without " + envvar.VaultAddr.String() + ", or with a token that has the rule for the log in the policy " +
+		return "run the command again on a Signet host as root, or with a token that has the rule for the log in the policy " +
 			cfg.Name.KeyOperator() + "; after an upgrade, first run `signet vault init`"
 	}
 	if remedy := revocationlog.Remedy(err); remedy != "" {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -29,17 +30,44 @@ func TestOverrides(t *testing.T) {
 		var stderr strings.Builder
 		cmd := &cobra.Command{}
 		cmd.SetErr(&stderr)
-		login := AsOperator(cmd, &config.Config{Vault: config.Vault{Address: "https://vault.invalid", Namespace: tt.configured}})
+		login := AsReader(cmd, &config.Config{Vault: config.Vault{Address: "https://vault.invalid", Namespace: tt.configured}})
 
 		login.WarnIfOverridden()
-		for _, got := range []string{stderr.String(), login.Scope()} {
-			if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
-				t.Errorf("%+v: got message %q", tt, got)
-			}
+		if got := stderr.String(); !strings.Contains(got, tt.want) || (tt.want == "" && got != "") {
+			t.Errorf("%+v: got message %q", tt, got)
 		}
 		if got := strings.Join(login.OverridingVariables(), " "); got != tt.wantVariables {
 			t.Errorf("%+v: got variables %q", tt, got)
 		}
+	}
+}
+
+func TestOperatorLoginOpensOnlyConfiguredAddress(t *testing.T) {
+	for name, tt := range map[string]struct {
+		configured, variable string
+		refused              bool
+	}{
+		"unset":         {configured: "https://vault.invalid"},
+		"final slash":   {configured: "https://vault.invalid", variable: "https://vault.invalid/"},
+		"capitals":      {configured: "https://vault.invalid", variable: "https://Vault.invalid"},
+		"default port":  {configured: "https://vault.invalid", variable: "https://vault.invalid:443"},
+		"localhost":     {configured: "https://127.0.0.1:8200", variable: "https://localhost:8200/"},
+		"127.0.0.1":     {configured: "https://localhost:8200", variable: "https://127.0.0.1:8200"},
+		"other host":    {configured: "https://localhost:8200", variable: "https://localhost.invalid:8200", refused: true},
+		"other port":    {configured: "https://127.0.0.1:8200", variable: "https://localhost:8201", refused: true},
+		"other scheme":  {configured: "https://vault.invalid:8200", variable: "http://vault.invalid:8200", refused: true},
+		"other subpath": {configured: "https://vault.invalid/prod", variable: "https://vault.invalid/staging", refused: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("VAULT_ADDR", tt.variable)
+			t.Setenv("VAULT_TOKEN", "operator-token")
+			login := AsOperator(&cobra.Command{}, &config.Config{Vault: config.Vault{Address: tt.configured}})
+
+			_, err := login.Open(t.Context(), CheckTimeout)
+
+			expect.Equal(t, "refused", errors.Is(err, ErrOtherVault), tt.refused)
+			expect.Equal(t, "uses the configured address", err == nil && login.Vault.Address == tt.configured, !tt.refused)
+		})
 	}
 }
 
@@ -73,7 +101,7 @@ func TestIgnoredNamespaceIsNoOverride(t *testing.T) {
 			cmd := &cobra.Command{}
 			cmd.SetContext(t.Context())
 			cmd.SetErr(&stderr)
-			login := AsOperator(cmd, cfg)
+			login := AsReader(cmd, cfg)
 			login.WarnIfOverridden()
 			if err := login.Connect(t.Context(), 0); err != nil {
 				t.Fatal(err)
@@ -81,6 +109,7 @@ func TestIgnoredNamespaceIsNoOverride(t *testing.T) {
 
 			expect.Equal(t, "a note on stderr", stderr.Len() > 0, tt.want)
 			expect.Equal(t, "overridden", login.Overridden(), tt.want)
+			expect.Equal(t, "a change is refused", errors.Is(AsOperator(cmd, cfg).Connect(t.Context(), 0), ErrOtherVault), tt.want)
 		})
 	}
 }

@@ -53,15 +53,6 @@ func TestPipedDryRunPrintsOnlyThePlan(t *testing.T) {
 	}
 }
 
-func TestConfirmationNamesBothNamespaces(t *testing.T) {
-	f, _ := newNamespaceFixture(t)
-	f.Redis.HSet("signet:kids:es", "1", f.kids(t)["es"][1]) // the replicas use prod's key
-	for question, args := range map[string][]string{"Apply this plan?": {"keys", "rotate"}, "This cannot be undone.": {"keys", "revoke", "--all"}} {
-		output := signet.RunOnTerminal(t, 200, "no\n", clitest.ExitFailed, append(args, "--config", f.Config)...)
-		clitest.WantContains(t, strings.Join(strings.Fields(output), " "), bothNamespaces+". "+question)
-	}
-}
-
 // A step can name a kid, which a script with a terminal may capture.
 func TestFinishedStepsHaveNoColor(t *testing.T) {
 	screen := signet.RunInColor(t, 500, "", clitest.ExitFailed, "keys", "revoke", "--kid", strings.Repeat("A", 43), "--yes", "--config", newKeysFixture(t).Config)

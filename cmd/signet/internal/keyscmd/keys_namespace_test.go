@@ -61,7 +61,7 @@ func TestKeysBlamesNamespaceInsteadOfPolicy(t *testing.T) {
 	mux.Handle("/", clitest.Respond(http.StatusForbidden, `{"errors":["permission denied"]}`))
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
-	t.Setenv("VAULT_ADDR", server.URL)
+	testutil.WriteFile(t, f.Config, regexp.MustCompile(`http://\S+`).ReplaceAllString(string(testutil.ReadFile(t, f.Config)), server.URL))
 	for _, command := range []string{"rotate --yes", "rotate --dry-run", "revoke --all --dry-run"} {
 		t.Run(command, func(t *testing.T) {
 			stdout, stderr := f.runKeys(t, clitest.ExitFailed, strings.Fields(command), `namespace "org/team"`)

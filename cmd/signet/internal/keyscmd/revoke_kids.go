@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"signet/admin/keyadmin"
 	"signet/admin/replicas"
 	"signet/cmd/signet/internal/cli"
 	"signet/vaultkeys"
@@ -16,10 +15,6 @@ import (
 
 // logKIDs writes kids to the revocation log.
 func (k *keysSession) logKIDs(ctx context.Context, kids []string) error {
-	if k.unconfirmed {
-		return fmt.Errorf("the revocation log was not written: %w", cli.ErrUnconfirmedVault)
-	}
-
 	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
 	defer cancel()
 	if err := k.log.Log.AppendKIDs(ctx, kids); err != nil {
@@ -60,17 +55,4 @@ func (r *revocation) checkKnown(outcome string) error {
 	}
 	return fmt.Errorf("this deployment has never known the kid %s, so the key that you meant may still be in use; %s; compare it with `signet keys list`",
 		strings.Join(r.plan.Unknown, ", "), outcome)
-}
-
-// checkUnlisted returns an error if an override selects a Vault other than the configured
-// one, and that Vault lacks a revoked kid. The kid might belong to the signing key in the
-// configured Vault, where no replacement version was created.
-func (r *revocation) checkUnlisted() error {
-	kids := r.plan.Unlisted
-	if len(kids) == 0 || !r.login.Overridden() {
-		return nil
-	}
-	return fmt.Errorf("the Vault at %s does not have kid %s, which is now on the revocation list. If that key is in the configured Vault, its ring may be unable to issue tokens until you run:%s",
-		r.login.Target(), strings.Join(kids, ", "),
-		r.commands(r.withoutOverride(), " --yes", keyadmin.RevokeOptions{KIDs: kids}))
 }

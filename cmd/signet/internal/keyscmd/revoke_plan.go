@@ -15,7 +15,6 @@ import (
 // writes to Vault. A folded plan has no writes, and names each kid once.
 func (r *revocation) printRevocation() {
 	cli.PrintNotes(r.cmd, r.plan.Notes...)
-	cli.Printf(r.cmd, "%s", r.login.Scope())
 
 	r.printKIDs(r.plan.KIDs, "Add to the revocation list (replicas will no longer publish, use or accept these keys, regardless of their state in Vault):")
 	for _, ring := range r.plan.Rings {

@@ -34,10 +34,9 @@ func (r *revocation) explainFailure(ctx context.Context, outcome *keyadmin.Outco
 	}
 
 	env := ""
-	if r.unconfirmed { // with the override, a retry could fail in the same way
-		env = r.withoutOverride()
-		failure = fmt.Errorf("%w\nto use the Vault at %s, name it in a copy of %s and pass that copy to --config below",
-			failure, r.login.Target(), r.cfg.Path())
+	if errors.Is(r.vaultErr, cli.ErrOtherVault) { // with the variables, a retry would fail in the same way
+		env = strings.Join(r.login.OverridingVariables(), "= ") + "= "
+		failure = fmt.Errorf("%w\nto use the Vault at %s, %s", failure, r.login.Target(), cli.CopyAdvice(r.cfg))
 	}
 	if len(outcome.Skipped) > 0 {
 		// Omit --yes, so that each command asks for confirmation even if the user pastes
@@ -63,11 +62,6 @@ func (r *revocation) commands(env, moreFlags string, remaining ...keyadmin.Revok
 		lines = append(lines, fmt.Sprintf("\n  %ssignet keys revoke%s%s%s%s", env, configs.String(), selectorFlags(&target), r.reasonFlag(), moreFlags))
 	}
 	return strings.Join(slices.Compact(lines), "") // the entries for a ring and for one of its versions can yield the same command
-}
-
-// withoutOverride returns the assignments that make a command line use the configured Vault.
-func (r *revocation) withoutOverride() string {
-	return strings.Join(r.login.OverridingVariables(), "= ") + "= "
 }
 
 // reasonFlag returns the --reason flag that a retry command needs in order to record the same

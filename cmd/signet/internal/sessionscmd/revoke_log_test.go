@@ -82,7 +82,7 @@ func TestRevokeChoosesItsVaultLogin(t *testing.T) {
 		"token":              {token: "operator", want: []string{"operator"}},
 		"refused token":      {token: "operator", denied: "operator", want: []string{"host"}},
 		"another address":    {token: "operator", overridden: true, want: []string{"host"}},
-		"away from the host": {token: "operator", overridden: true, denied: "host", want: []string{"operator"}},
+		"away from the host": {token: "operator", overridden: true, denied: "host"},
 		"neither":            {token: "operator", denied: "operator host"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -106,7 +106,9 @@ func TestRevokeChoosesItsVaultLogin(t *testing.T) {
 			testutil.WriteFile(t, f.config, regexp.MustCompile(`http://\S+`).ReplaceAll(testutil.ReadFile(t, f.config), []byte(vault.URL)))
 			t.Setenv("VAULT_TOKEN", c.token)
 			if c.overridden {
-				t.Setenv("VAULT_ADDR", strings.Replace(vault.URL, "127.0.0.1", "localhost", 1))
+				other := httptest.NewServer(vault.Config.Handler)
+				defer other.Close()
+				t.Setenv("VAULT_ADDR", other.URL)
 			}
 
 			if args := []string{"revoke", "--yes", "--client", "login"}; c.want != nil {
@@ -114,6 +116,7 @@ func TestRevokeChoosesItsVaultLogin(t *testing.T) {
 			} else {
 				_, stderr := f.sessions(clitest.ExitFailed, args...)
 				clitest.WantContains(t, stderr, "none of this command's logins", "signet-key-operator")
+				expect.Equal(t, "names the variable", strings.Contains(stderr, "unset VAULT_ADDR"), c.overridden)
 			}
 
 			mu.Lock()
@@ -205,22 +208,4 @@ func TestRevokeAllLogsItsTime(t *testing.T) {
 	if _, head := readLog(t, d.Vault); head.LogoutAll() < before || head.LogoutAll() > time.Now().UnixMilli() {
 		t.Errorf("got the time %d, want one from %d until now", head.LogoutAll(), before)
 	}
-}
-
-// A rehearsal on a restored copy of Vault must not log out the users in production.
-func TestRevokeAllInAnotherVaultLeavesConfiguredDeploymentAlone(t *testing.T) {
-	d := clitest.NewDeployment(t)
-	other, address := clitest.FakeTransit(t)
-	other.CreateKey("es", "ecdsa-p256")
-	(&clitest.Deployment{Vault: other, Redis: d.Redis}).RecordKID(t)
-	t.Setenv("UNSET", "host")
-	t.Setenv("VAULT_ADDR", address)
-
-	signet.Run(t, clitest.ExitOK, "sessions", "revoke-all", "--config", d.Config, "--yes")
-
-	_, configured := readLog(t, d.Vault)
-	_, selected := readLog(t, other)
-	expect.Equal(t, "the time in the configured Vault", configured.LogoutAll(), 0)
-	expect.Equal(t, "the selected Vault has the time", selected.LogoutAll() > 0, true)
-	expect.Equal(t, "keys in Redis", d.Redis.Keys(), []string{"signet:kids:es"})
 }

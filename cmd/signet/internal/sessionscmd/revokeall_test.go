@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -203,21 +204,6 @@ func TestRevokeAllFailsBeforeItReachesVault(t *testing.T) {
 	}
 }
 
-func TestRevokeAllStopsAtAnotherDeploymentsVault(t *testing.T) {
-	d := clitest.NewDeployment(t)
-	d.RecordKID(t)
-	staging, address := clitest.FakeTransit(t)
-	staging.CreateKey("es", "ecdsa-p256")
-	t.Setenv("VAULT_ADDR", address)
-
-	for _, flag := range []string{"--dry-run", "--yes"} {
-		_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, flag)
-		clitest.WantContains(t, stderr, "shares no key", "unset VAULT_ADDR")
-	}
-
-	wantVersions(t, staging, "signet-refresh", 1, 1)
-}
-
 func TestRevokeAllComparesMACKeyWithReplicas(t *testing.T) {
 	for name, c := range map[string]struct {
 		macKey, redisError, want string
@@ -269,8 +255,7 @@ func TestRevokeAllFailsBehindTwoRedirects(t *testing.T) {
 				d.Vault.ServeHTTP(w, r)
 			}))
 			t.Cleanup(standby.Close)
-			d.RecordKID(t)
-			t.Setenv("VAULT_ADDR", standby.URL)
+			testutil.WriteFile(t, d.Config, regexp.MustCompile(`http://\S+`).ReplaceAllString(string(testutil.ReadFile(t, d.Config)), standby.URL))
 			_, stderr := signet.Run(t, clitest.ExitFailed, "sessions", "revoke-all", "--config", d.Config, "--yes")
 			clitest.WantContains(t, stderr, "users may still be logged in", "run the command again")
 		})

@@ -26,13 +26,10 @@ type fakeNode struct {
 	onLookup  func()
 	responses map[string]http.HandlerFunc // replace the usual responses, by path
 
-	lookups, logins, destroyed, operatorRequests atomic.Int32
+	lookups, logins, destroyed atomic.Int32
 }
 
 func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.Header.Get("X-Vault-Token") == "operator-token" {
-		n.operatorRequests.Add(1)
-	}
 	internalError := clitest.Respond(http.StatusInternalServerError, `{"errors":["internal error"]}`)
 	lagging := n.lookups.Load() < n.lag
 
@@ -82,21 +79,14 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	response.ServeHTTP(w, r)
 }
 
-// startNodes returns a configuration for the first node, and puts override, unless it is nil, in
-// VAULT_ADDR.
-func startNodes(t *testing.T, configured, override *fakeNode) (config string) {
+// startNode serves node, and returns a configuration for it.
+func startNode(t *testing.T, node *fakeNode) (config string) {
 	t.Helper()
-	start := func(n *fakeNode) string {
-		server := httptest.NewServer(n)
-		t.Cleanup(server.Close)
-		return server.URL
-	}
+	server := httptest.NewServer(node)
+	t.Cleanup(server.Close)
 	t.Setenv("VAULT_TOKEN", "operator-token")
-	if override != nil {
-		t.Setenv("VAULT_ADDR", start(override))
-	}
 	return clitest.WriteConfig(t, map[string]string{"role_id": "ours", "signet.yaml": `issuer: https://tokens.example.com
-vault: {address: "` + start(configured) + `", insecure: true, namespace: team, auth: {method: approle, role_id: {file: role_id}, secret_id: {file: secret_id}}}
+vault: {address: "` + server.URL + `", insecure: true, namespace: team, auth: {method: approle, role_id: {file: role_id}, secret_id: {file: secret_id}}}
 rings: [{name: signet-es256}]
 redis: {tls: {}}
 audit: {file: records.jsonl}
@@ -107,7 +97,7 @@ func TestNewSecretIDWaitsForStandby(t *testing.T) {
 	for name, leader := range map[string]string{"known active node": activeNode, "unknown active node": ""} {
 		t.Run(name, func(t *testing.T) {
 			standby := &fakeNode{lag: 2, leader: leader}
-			signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNodes(t, standby, nil))
+			signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNode(t, standby))
 			if got := standby.logins.Load(); got != 1 {
 				t.Errorf("got %d logins, want 1", got)
 			}
@@ -115,24 +105,9 @@ func TestNewSecretIDWaitsForStandby(t *testing.T) {
 	}
 }
 
-// Unrelated clusters can report the same active node, such as https://127.0.0.1:8200.
-func TestNewSecretIDSendsTokenOnlyToVaultAddr(t *testing.T) {
-	configured := &fakeNode{leader: activeNode}
-	config := startNodes(t, configured, &fakeNode{leader: activeNode})
-
-	start := time.Now()
-	signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", config)
-	if took := time.Since(start); took < time.Second {
-		t.Errorf("the command took %s, want a pause of a second", took)
-	}
-	if got := configured.operatorRequests.Load(); got != 0 {
-		t.Errorf("the configured address received the operator's token %d times", got)
-	}
-}
-
 func TestLimitedUseTokenPausesInsteadOfLookingUp(t *testing.T) {
 	node := &fakeNode{leader: activeNode, tokenUses: "5"}
-	config := startNodes(t, node, nil)
+	config := startNode(t, node)
 
 	start := time.Now()
 	signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", config)
@@ -150,7 +125,7 @@ func TestInterruptedWaitLeavesNoSecretID(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			node := &fakeNode{lag: 2, wrapFails: true, onLookup: cancel}
-			config := startNodes(t, node, nil)
+			config := startNode(t, node)
 
 			var out strings.Builder
 			code := signet.Exec(ctx, append([]string{"vault", "secret-id", "new", "--config", config}, flags...), &out, &out)
@@ -176,11 +151,11 @@ func TestFailedWrappingDestroysSecretID(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.node.wrapFails = true
-			_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "secret-id", "new", "--for", "app2", "--config", startNodes(t, c.node, nil))
+			_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "secret-id", "new", "--for", "app2", "--config", startNode(t, c.node))
 			if destroyed, lookups := c.node.destroyed.Load(), c.node.lookups.Load(); destroyed != 1 || lookups != c.lookups {
 				t.Errorf("got %d destroyed after %d lookups, want 1 after %d", destroyed, lookups, c.lookups)
 			}
-			if named := strings.Contains(stderr, "VAULT_ADDR="+c.node.leader); named != (c.node.leader != "") {
+			if named := strings.Contains(stderr, "active node, "+c.node.leader+": name it in a copy"); named != (c.node.leader != "") {
 				t.Errorf("the active node is %q, but got %q", c.node.leader, stderr)
 			}
 		})
@@ -189,22 +164,21 @@ func TestFailedWrappingDestroysSecretID(t *testing.T) {
 
 func TestUndestroyedSecretIDIsReported(t *testing.T) {
 	// A limited-use token makes no lookups, so this node never catches up.
-	config := startNodes(t, &fakeNode{lag: 1, tokenUses: "5", wrapFails: true}, nil)
+	config := startNode(t, &fakeNode{lag: 1, tokenUses: "5", wrapFails: true})
 	_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "secret-id", "new", "--for", "app2", "--config", config)
 	clitest.WantContains(t, stderr, "accessor new could not be revoked and is still valid")
 }
 
 // Through `ssh -t`, a script receives both streams as one, and takes the last line.
 func TestWrappingTokenIsPrintedLast(t *testing.T) {
-	for name, c := range map[string]struct{ configured, override *fakeNode }{
-		"previous SecretID":    {&fakeNode{}, nil},
-		"unlisted SecretIDs":   {&fakeNode{tokenUses: "5"}, nil},
-		"VAULT_ADDR":           {&fakeNode{}, &fakeNode{}},
-		"a standby that wraps": {&fakeNode{lag: 2, leader: activeNode}, nil},
+	for name, node := range map[string]*fakeNode{
+		"previous SecretID":    {},
+		"unlisted SecretIDs":   {tokenUses: "5"},
+		"a standby that wraps": {lag: 2, leader: activeNode},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out strings.Builder
-			args := []string{"vault", "secret-id", "new", "--for", "app2", "--config", startNodes(t, c.configured, c.override)}
+			args := []string{"vault", "secret-id", "new", "--for", "app2", "--config", startNode(t, node)}
 			if code := signet.Exec(t.Context(), args, &out, &out); code != clitest.ExitOK || !strings.HasSuffix(out.String(), "\nwrapping-token\n") {
 				t.Errorf("got exit code %d and:\n%s", code, &out)
 			}

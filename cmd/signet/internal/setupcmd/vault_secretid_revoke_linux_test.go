@@ -39,10 +39,10 @@ func TestRedirectedStderrIsNotWrapped(t *testing.T) {
 	clitest.SetWidth(t, terminal, 40)
 
 	var stderr strings.Builder
-	code := signet.Exec(t.Context(), []string{"vault", "secret-id", "revoke", "--logins", "--yes", "--config", path}, terminal, &stderr)
+	code := signet.Exec(t.Context(), []string{"vault", "secret-id", "list", "--config", path}, terminal, &stderr)
 
 	expect.Equal(t, "exit code", code, clitest.ExitOK)
-	clitest.WantContains(t, stderr.String(), "This applies to the Vault at http://")
+	clitest.WantContains(t, stderr.String(), "note: sending your Vault token to http://")
 }
 
 func TestUnwrittenPlanRevokesNoLogin(t *testing.T) {

@@ -26,14 +26,14 @@ func TestNewSecretIDBehindLoadBalancer(t *testing.T) {
 		},
 	}
 
-	stdout, _ := signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNodes(t, node, nil))
+	stdout, _ := signet.Run(t, clitest.ExitOK, "vault", "secret-id", "new", "--config", startNode(t, node))
 
 	clitest.WantContains(t, stdout, "written")
 }
 
 func TestRejectedNewSecretIDNamesStandby(t *testing.T) {
 	// A limited-use token makes no lookups, so this node never catches up.
-	config := startNodes(t, &fakeNode{lag: 1, tokenUses: "5"}, nil)
+	config := startNode(t, &fakeNode{lag: 1, tokenUses: "5"})
 
 	_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "secret-id", "new", "--config", config)
 
@@ -46,7 +46,7 @@ func TestSpentTokenIsNotBlamedOnStandby(t *testing.T) {
 		"sys/wrapping/wrap": clitest.Respond(http.StatusForbidden, `{"errors":["permission denied","invalid token"]}`),
 	}
 
-	_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "secret-id", "new", "--for", "app2", "--config", startNodes(t, node, nil))
+	_, stderr := signet.Run(t, clitest.ExitFailed, "vault", "secret-id", "new", "--for", "app2", "--config", startNode(t, node))
 
 	clitest.WantContains(t, stderr, "wrapping the SecretID")
 	if strings.Contains(stderr, "standby") {
