@@ -91,6 +91,8 @@ func (p *planner) logSteps(ctx context.Context) ([]step, error) {
 		out.optional, out.denied = true, true
 		out.remedy = "give your token the revocation log's rules in operator.hcl, for " +
 			p.cfg.LogSecrets() + " and " + revocationlog.MetadataPath(p.cfg.LogSecrets())
+	case errors.Is(err, revocationlog.ErrRestorable):
+		p.addProblem("%v", err)
 	case errors.Is(err, revocationlog.ErrUnreadable):
 		out.differs, out.apply, out.note = true, log.Replace, "unreadable; keeps what can be read"
 		p.warnings = append(p.warnings, err.Error()+". Redis now has the only copy of the revocations that were lost, so back it up.")

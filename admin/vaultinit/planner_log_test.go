@@ -91,6 +91,19 @@ func TestUnreadableLogIsReplaced(t *testing.T) {
 	}
 }
 
+func TestDeletedLogStopsBeforeAnyWrite(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	mustRun(t, f, nil)
+	f.stored[logSettings]["max_versions"] = 0 // the correction must wait too
+	f.stored["signet-revocations/metadata/log/head"] = map[string]any{"current_version": 3}
+
+	_, err := run(t, f, nil)
+
+	wantError(t, err, "`vault kv undelete -versions=3 signet-revocations/log/head`")
+	wantWrites(t, f)
+}
+
 // The command adds the remedy to any denial, so Run must not add it too.
 func TestDeniedLogMountLeavesRemedyToCommand(t *testing.T) {
 	t.Parallel()

@@ -94,28 +94,55 @@ func TestRunErasesExpiredEntries(t *testing.T) {
 	})
 }
 
-func TestUnreadableLogIsReplaced(t *testing.T) {
-	remove := func(name string) func(*fixture) {
-		return func(f *fixture) {
-			_, err := f.vault.Delete(f.t.Context(), path+"/"+name)
-			f.must(err)
-		}
+// remove returns a function that deletes a secret, as `vault kv delete` does.
+func remove(name string) func(*fixture) {
+	return func(f *fixture) {
+		_, err := f.vault.Delete(f.t.Context(), path+"/"+name)
+		f.must(err)
 	}
+}
+
+// destroy is like remove, but for `vault kv destroy`.
+func destroy(name string) func(*fixture) {
+	return func(f *fixture) {
+		_, err := f.vault.Write(f.t.Context(), "signet-revocations/destroy/log/"+name, nil, nil)
+		f.must(err)
+	}
+}
+
+func TestDeletedSecretIsNotReplaced(t *testing.T) {
+	for _, name := range []string{"head", "0"} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.add(time.Hour, numbered("a", 11)...)
+				remove(name)(f)
+				before := f.stored()
+
+				f.wantError(f.Check(f.t.Context()), ErrRestorable)
+				f.wantError(f.Replace(f.t.Context()), ErrRestorable)
+
+				expect.Equal(f.t, "secrets", f.stored(), before)
+			})
+		})
+	}
+}
+
+func TestUnreadableLogIsReplaced(t *testing.T) {
 	keys := numbered("a", 11) // eight in the first bucket, two in the second, and one in the head
 	for name, c := range map[string]struct {
 		damage func(*fixture)
 		want   []string
 	}{
-		"garbled head":    {func(f *fixture) { f.overwrite("head", "{") }, nil},
-		"deleted head":    {remove("head"), nil},
-		"garbled segment": {func(f *fixture) { f.overwrite("0", "[]") }, keys[8:]},
-		"deleted segment": {remove("0"), keys[8:]},
+		"garbled head":      {func(f *fixture) { f.overwrite("head", "{") }, nil},
+		"destroyed head":    {destroy("head"), nil},
+		"garbled segment":   {func(f *fixture) { f.overwrite("0", "[]") }, keys[8:]},
+		"destroyed segment": {destroy("0"), keys[8:]},
 		"outdated bucket": {func(f *fixture) {
 			f.overwrite("0", `{"v":1,"log":"`+f.Head().segment.Log+`","writes":[{"at":1,"entries":["token 0 9999999999 a000"]}]}`)
 		}, slices.Concat(keys[:1], keys[8:])},
-		"deleted next slot": {func(f *fixture) {
+		"destroyed next slot": {func(f *fixture) {
 			f.overwrite("2", "old")
-			remove("2")(f)
+			destroy("2")(f)
 		}, keys},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -11,8 +11,9 @@ import (
 
 // A secret is the newest version of a secret in a KV engine of version 2.
 type secret struct {
-	version int
-	data    any // nil if the version was deleted
+	version   int
+	data      any // nil if the version was deleted or destroyed
+	destroyed bool
 }
 
 // Secrets is a copy of the content of all KV engines.
@@ -38,7 +39,7 @@ func splitKV(path string) (endpoint, name string, ok bool) {
 	return endpoint, mount + "/" + name, true
 }
 
-// handleKV serves the endpoints data and metadata. f.mu must be held.
+// handleKV serves the endpoints data, metadata and destroy. f.mu must be held.
 func (f *Fake) handleKV(op, endpoint, name string, params map[string]any) (any, *rejection) {
 	s := f.secrets[name]
 	switch op + " " + endpoint {
@@ -52,7 +53,8 @@ func (f *Fake) handleKV(op, endpoint, name string, params map[string]any) (any, 
 		if s.version == 0 {
 			return nil, &rejection{vaultapi.ErrNotFound, 404, ""}
 		}
-		return map[string]int{"current_version": s.version}, nil
+		versions := map[int]any{s.version: map[string]bool{"destroyed": s.destroyed}}
+		return map[string]any{"current_version": s.version, "versions": versions}, nil
 
 	case "write data":
 		options, _ := params["options"].(map[string]any)
@@ -62,11 +64,15 @@ func (f *Fake) handleKV(op, endpoint, name string, params map[string]any) (any, 
 		if params["data"] == nil {
 			return nil, badRequest("no data provided")
 		}
-		f.setSecret(name, secret{s.version + 1, params["data"]})
+		f.setSecret(name, secret{version: s.version + 1, data: params["data"]})
 		return map[string]int{"version": s.version + 1}, nil
 
 	case "delete data":
-		f.setSecret(name, secret{version: s.version})
+		f.setSecret(name, secret{version: s.version, destroyed: s.destroyed})
+		return nil, nil
+
+	case "write destroy":
+		f.setSecret(name, secret{version: s.version, destroyed: true})
 		return nil, nil
 	}
 	return nil, &rejection{vaultapi.ErrNotFound, 404, "unsupported path"}
