@@ -219,6 +219,36 @@ func TestRetire(t *testing.T) {
 	}
 }
 
+func TestRetireWaitsForReportedPublishDelay(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		reported, waited time.Duration
+		err              error
+		want             []string
+	}{
+		"same":       {reported: delay},
+		"longer":     {reported: 3 * delay, want: []string{"a replica has reported a publish_delay of 30m"}},
+		"has passed": {reported: 3 * delay, waited: 3 * delay},
+		"unreadable": {err: errDown, want: []string{"the replicas' publish_delay is unknown"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newTwoVersionFixture(t)
+			f.redis.PublishDelays.Set("es", c.reported)
+			f.redis.PublishDelays.Fail(c.err)
+			f.advance(c.waited)
+
+			p := f.planRetire(keyadmin.RetireOptions{})
+
+			if c.want == nil {
+				f.wantNoBlockers(p)
+			} else {
+				f.wantBlockers(p, c.want...)
+			}
+		})
+	}
+}
+
 // forceRetire retires, in a single run, the versions of the "es" ring that no longer sign.
 func (f *fixture) forceRetire() error {
 	p, err := f.operator().PlanRetire(f.t.Context(), keyadmin.RetireOptions{Force: true})
