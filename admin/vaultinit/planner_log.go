@@ -107,8 +107,11 @@ func (p *planner) logSettingsStep(ctx context.Context) (step, error) {
 	out := step{kind: "KV settings", name: path, note: "keeps no old versions"}
 	if p.hasLogEngine {
 		var settings vaultspec.KVSettings
-		if _, err := p.find(ctx, path, &settings); err != nil || settings == vaultspec.LogEngineSettings {
+		if _, err := p.find(ctx, path, &settings); err != nil {
 			return out, err
+		}
+		if settings.MaxVersions == vaultspec.LogEngineSettings.MaxVersions && !settings.Deletes() {
+			return out, nil
 		}
 		out.differs = true
 	}

@@ -76,6 +76,17 @@ func TestLogSettingsAreCorrected(t *testing.T) {
 	expect.Equal(t, "delete_version_after", f.stored[logSettings]["delete_version_after"], any("0s"))
 }
 
+func TestLogSettingsThatForbidDeletionStay(t *testing.T) {
+	t.Parallel()
+	f := newFakeVault()
+	mustRun(t, f, nil)
+	f.stored[logSettings]["delete_version_after"] = "-1s"
+
+	mustRun(t, f, nil)
+
+	wantWrites(t, f)
+}
+
 func TestUnreadableLogIsReplaced(t *testing.T) {
 	t.Parallel()
 	f := newFakeVault()

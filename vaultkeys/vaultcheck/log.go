@@ -85,7 +85,7 @@ func (c *checker) checkLogSettings(settings vaultspec.KVSettings) {
 	if c.cfg.Spec.LogMount() != c.cfg.Spec.Name.RevocationMount() {
 		remedy = "if the engine holds no other secrets, run `vault write " + path + " max_versions=1 delete_version_after=0s`; otherwise give the log an engine of its own"
 	}
-	c.expect(settings.DeleteAfter == want.DeleteAfter, finding.Fail, path,
+	c.expect(!settings.Deletes(), finding.Fail, path,
 		"delete_version_after is "+settings.DeleteAfter+", so Vault deletes the revocation log", remedy)
 	c.expect(settings.MaxVersions == want.MaxVersions, finding.Warn, path,
 		"max_versions is not 1, so old versions of the revocation log take up storage and keep its erased entries", remedy)

@@ -72,6 +72,13 @@ func TestRevocationLog(t *testing.T) {
 	}
 }
 
+func TestEngineThatForbidsDeletionPasses(t *testing.T) {
+	f := newFixture(t)
+	f.issuer.responses[logSettings]["delete_version_after"] = "-1s"
+
+	f.wantFindings(t)
+}
+
 func TestMissingLogNamesWhatItsRemedyNeeds(t *testing.T) {
 	f := newFixture(t)
 	f.issuer.fail[logSettings] = vaultapi.ErrPermissionDenied

@@ -1,12 +1,23 @@
 package vaultspec
 
-import "signet/internal/transitname"
+import (
+	"time"
+
+	"signet/internal/transitname"
+)
 
 // KVSettings holds the settings of a KV engine that matter to the revocation log
 // (https://developer.hashicorp.com/vault/api-docs/secret/kv/kv-v2#configure-the-kv-engine).
 type KVSettings struct {
 	MaxVersions int    `json:"max_versions"`
 	DeleteAfter string `json:"delete_version_after"`
+}
+
+// Deletes reports whether Vault may delete a secret by itself. A negative duration forbids that even
+// if the secret's own metadata asks for it.
+func (s KVSettings) Deletes() bool {
+	after, err := time.ParseDuration(s.DeleteAfter)
+	return err != nil || after > 0
 }
 
 // LogEngineSettings makes Vault keep each secret's newest version forever, and no other. An older
