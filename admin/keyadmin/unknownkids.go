@@ -12,6 +12,10 @@ func (o *Operator) neverKnown(ctx context.Context, kid string, states ringStates
 	if !r.isKnown() || r.redis[kid].Ring != "" || slices.Contains(r.config, kid) {
 		return false
 	}
+	// The log names no rings, so it counts once Redis has lost the command's own, dated entry.
+	if slices.Contains(r.log, kid) && r.redis[kid].At.IsZero() {
+		return false
+	}
 	for _, state := range states {
 		for _, recorded := range state.recordedKIDs() {
 			if recorded == kid {

@@ -16,6 +16,12 @@ func TestKIDIsCalledMistypedOnlyWithoutDoubt(t *testing.T) {
 			f.cfg.KIDsInUse = func(context.Context) ([]string, error) { return kids, err }
 		}
 	}
+	logged := func(inRedis func(*fixture)) func(*fixture) {
+		return func(f *fixture) {
+			f.cfg.LoggedKIDs = []string{unknownKID}
+			inRedis(f)
+		}
+	}
 
 	for name, c := range map[string]struct {
 		prepare func(*fixture)
@@ -25,6 +31,9 @@ func TestKIDIsCalledMistypedOnlyWithoutDoubt(t *testing.T) {
 		"revoked as a typo":      {func(f *fixture) { f.redis.Revoked.Add(unknownKID) }, true},
 		"revoked in a ring":      {func(f *fixture) { f.redis.Revoked.Set(unknownKID, redisstate.Revocation{Ring: "es"}) }, false},
 		"revoked in signet.yaml": {func(f *fixture) { f.cfg.RevokedKIDs = []string{unknownKID} }, false},
+		"only in the log":        {logged(func(*fixture) {}), false},
+		"copied from the log":    {logged(func(f *fixture) { f.redis.Revoked.Add(unknownKID) }), false},
+		"logged as a typo":       {logged(func(f *fixture) { f.redis.Revoked.Set(unknownKID, redisstate.Revocation{At: f.now}) }), true},
 		"recorded":               {func(f *fixture) { f.redis.KIDs.Set("es", 2, unknownKID) }, false},
 		"used":                   {func(f *fixture) { f.redis.Uses.Set(unknownKID, redisstate.KIDUse{Issued: 1}) }, false},
 		"reported":               {reports([]string{unknownKID}, nil), false},

@@ -24,8 +24,8 @@ func (k *keysSession) logKIDs(ctx context.Context, kids []string) error {
 	return nil
 }
 
-// kidsInUse returns the kids that the replicas report, and those of the JWT profiles' keys. A key
-// operator may not read those keys, but the host's login may.
+// kidsInUse returns the kids that the replicas report, the former issuer's, and those of the JWT
+// profiles' keys. A key operator may not read the last of these, but the host's login may.
 func (k *keysSession) kidsInUse(ctx context.Context) (kids []string, err error) {
 	reports, err := replicas.Compare(ctx, k.reports(), replicas.Files{})
 	if err != nil {
@@ -33,6 +33,12 @@ func (k *keysSession) kidsInUse(ctx context.Context) (kids []string, err error) 
 	}
 	for _, r := range reports.Replicas {
 		kids = append(kids, r.KIDs()...)
+		kids = append(kids, r.JWKS...)
+	}
+
+	former, _ := k.cfg.Keys.Former.Keys(time.Now()) // only the replicas may have the file
+	for _, key := range former {
+		kids = append(kids, key.KID)
 	}
 
 	for _, key := range vaultspec.KeysOf(k.cfg.JWTs) {

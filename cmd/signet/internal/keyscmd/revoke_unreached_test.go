@@ -10,6 +10,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"signet/cmd/signet/internal/clitest"
+	"signet/redis/redisstate"
 	"signet/testutil"
 	"signet/testutil/expect"
 )
@@ -36,6 +37,28 @@ func writeFormerKeys(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return testutil.TempFile(t, "former.json", string(jwks))
+}
+
+func TestRevokeKnowsFormerIssuersKID(t *testing.T) {
+	kid := strings.Repeat("A", 43)
+	jwks := strings.Replace(string(testutil.ReadFile(t, writeFormerKeys(t))), `"es"`, `"`+kid+`"`, 1)
+	for name, c := range map[string]struct {
+		file     string
+		reported []string
+		code     int
+	}{
+		"in the file":         {file: testutil.TempFile(t, "former.json", jwks)},
+		"in a replica's JWKS": {file: "absent.json", reported: []string{kid}},
+		"in neither":          {file: "absent.json", code: clitest.ExitFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newKeysFixture(t)
+			f.addSettings(t, formerSettings(c.file, time.Hour))
+			clitest.NewReporter(t, f.Redis)(redisstate.Report{Name: "app1", Rings: map[string][]string{}, JWKS: c.reported})
+
+			f.runKeys(t, c.code, []string{"revoke", "--dry-run", "--kid", kid})
+		})
+	}
 }
 
 func TestRevokeAllNamesKeysThatItSkips(t *testing.T) {
