@@ -17,6 +17,7 @@ func TestRevocationBanners(t *testing.T) {
 		log          revocationlog.Status
 		guard        redisstate.GuardStatus
 		discardedAgo time.Duration
+		lostAgo      time.Duration
 		want         string // empty if the page must not mention the log
 		card         string
 	}{
@@ -26,6 +27,8 @@ func TestRevocationBanners(t *testing.T) {
 		"outage":         {log: revocationlog.Status{ReadErr: errors.New("timeout")}, want: "Logouts take effect, but fail"},
 		"discarded":      {discardedAgo: time.Minute, want: "were discarded"},
 		"discarded once": {discardedAgo: 2 * time.Hour},
+		"lost":           {lostAgo: time.Minute, want: "has lost entries"},
+		"lost once":      {lostAgo: 2 * time.Hour},
 		"full":           {log: revocationlog.Status{Full: true}, want: "The revocation log is full", card: "log full"},
 		"reading":        {guard: redisstate.GuardStatus{Untrusted: true, Copying: true}, card: "reading the log"},
 		"copying":        {guard: redisstate.GuardStatus{Copying: true}, card: "copying the log into Redis"},
@@ -44,6 +47,9 @@ func TestRevocationBanners(t *testing.T) {
 				r.Log, r.Guard = c.log, c.guard
 				if c.discardedAgo > 0 {
 					r.Log.DiscardedAt = now.Add(-c.discardedAgo)
+				}
+				if c.lostAgo > 0 {
+					r.Log.LostAt = now.Add(-c.lostAgo)
 				}
 				return r
 			}))

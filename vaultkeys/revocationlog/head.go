@@ -3,6 +3,7 @@ package revocationlog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 )
 
@@ -29,15 +30,24 @@ func (l *Log) Read(ctx context.Context) (*Head, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the revocation log: %w", err)
 	}
-	return l.publish(s), nil
+	return l.publish(ctx, s), nil
 }
 
+// errReplaced means that the head has a new ID. A restored Vault keeps the ID, and no process
+// follows a move of the log.
+var errReplaced = errors.New("a new log has replaced it")
+
 // publish makes a head that was read or written take effect.
-func (l *Log) publish(s *segment) *Head {
+func (l *Log) publish(ctx context.Context, s *segment) *Head {
 	l.memory.add(l.unexpired(s))
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.id != "" && s.Log != "" && s.Log != l.id {
+		l.reportLoss(ctx, errReplaced)
+	}
+	l.id = cmp.Or(s.Log, l.id)
+
 	head := &Head{s}
 	l.logoutAll.Store(max(l.logoutAll.Load(), s.LogoutAll))
 	l.head.Store(head)

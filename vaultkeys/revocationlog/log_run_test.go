@@ -90,6 +90,55 @@ func TestRunFindsWritesOfOtherReplicas(t *testing.T) {
 	}
 }
 
+func TestRunNoticesLossWithoutLogout(t *testing.T) {
+	type alarms struct{ Unusable, Lost bool }
+	removeAll := func(f *fixture) { f.vault.RestoreSecrets(vaulttest.Secrets{}) }
+	for name, c := range map[string]struct {
+		change func(*fixture)
+		want   alarms
+	}{
+		"no change":                 {func(*fixture) {}, alarms{}},
+		"deleted head":              {remove("head"), alarms{Unusable: true}},
+		"deleted with its metadata": {removeAll, alarms{Lost: true}},
+		"deleted bucket":            {remove("0"), alarms{Lost: true}},
+		"garbled bucket":            {func(f *fixture) { f.overwrite("0", "[]") }, alarms{Lost: true}},
+		"replaced": {func(f *fixture) {
+			destroy("head")(f)
+			f.must(f.open().Replace(f.t.Context()))
+		}, alarms{Lost: true}},
+		"undeleted head": {func(f *fixture) {
+			before := f.vault.Secrets()
+			remove("head")(f)
+			f.runFor(time.Minute)
+			f.vault.RestoreSecrets(before)
+		}, alarms{}},
+		"restored Vault": {func(f *fixture) {
+			backup := f.vault.Secrets()
+			f.add(time.Hour, "c", "d")
+			f.vault.RestoreSecrets(backup)
+		}, alarms{}},
+		"standby without the head": {func(f *fixture) { f.publish(f.t.Context(), &segment{}) }, alarms{}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.add(time.Hour, "a", "b")
+				f.must(f.syncNow(f.Log))
+
+				c.change(f)
+				f.runFor(2 * eraseInterval)
+
+				got := alarms{
+					Unusable: testutil.MetricSum(f.t, f.metrics, "signet_revocation_log_usable") == 0,
+					Lost:     testutil.MetricSum(f.t, f.metrics, "signet_revocation_log_discarded_total") > 0,
+				}
+				expect.Equal(f.t, "alarms", got, c.want)
+				expect.Equal(f.t, "the status has a loss", !f.Status().LostAt.IsZero(), c.want.Lost)
+				time.Sleep(writeTimeout) // for a write that is still in flight
+			})
+		})
+	}
+}
+
 type hangingWrites struct{ *vaulttest.Fake }
 
 func (hangingWrites) Write(ctx context.Context, _ string, _, _ any) (vaultapi.Meta, error) {

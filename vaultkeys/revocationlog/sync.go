@@ -92,7 +92,8 @@ func (l *Log) readSegments(ctx context.Context, head *segment) error {
 }
 
 // loadPatiently is like loadFull, but keeps trying for two seconds. A starting replica would take a
-// brief fault for an outage, and become ready without the log.
+// brief fault for an outage, and become ready without the log. [Log.Run] would take a lagging
+// standby for damage.
 func (l *Log) loadPatiently(ctx context.Context, head *segment, number int64) (*segment, error) {
 	for pause := l.cfg.WriteInterval; ; pause *= 4 {
 		s, err := l.loadFull(ctx, head, number)
