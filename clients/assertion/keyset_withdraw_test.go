@@ -5,10 +5,13 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -115,6 +118,89 @@ func TestKeyServerIsBelievedIfItsResponseParses(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestKeysAreWithdrawnOnceTheirDocumentStaysGone(t *testing.T) {
+	t.Parallel()
+	const jwks, discovery = "/keys", "/.well-known/openid-configuration"
+	key, unknown := newKeyPair(t, "1"), newKeyPair(t, "2")
+
+	for name, c := range map[string]struct {
+		path      string
+		statuses  []int // of fetches that are 30 seconds apart
+		withdrawn bool
+	}{
+		"404 for a minute":       {jwks, []int{404, 404, 404}, true},
+		"410 for a minute":       {jwks, []int{410, 410, 410}, true},
+		"no discovery document":  {discovery, []int{404, 404, 404}, true},
+		"outage after deletion":  {jwks, []int{404, 404, 404, 503}, true},
+		"short 404":              {jwks, []int{404, 404}, false},
+		"two deployments":        {jwks, []int{404, 404, 200, 404, 404}, false},
+		"404 around an outage":   {jwks, []int{404, 502, 502, 404}, false},
+		"outage":                 {jwks, []int{503, 503, 503}, false},
+		"rejected credentials":   {jwks, []int{403, 403, 403}, false},
+		"document that returned": {jwks, []int{404, 404, 404, 200}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var status atomic.Int64
+			keys := jwkSet(t, key)
+			server := &keyServer{Server: httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if code := int(status.Load()); code != 0 && r.URL.Path == c.path {
+					w.WriteHeader(code)
+				}
+				if r.URL.Path == jwks {
+					_, _ = fmt.Fprint(w, keys)
+					return
+				}
+				_, _ = fmt.Fprintf(w, `{"issuer": "http://%[1]s", "jwks_uri": "http://%[1]s/keys"}`, r.Host)
+			}))}
+			t.Cleanup(server.Close)
+			clock := clocktest.New(time.Now())
+			v := newVerifier(t, server.clientsFile(""), withClock(clock.Now))
+			token := key.sign(t, server.jobClaims(clock.Now()))
+			if _, err := v.Verify(t.Context(), token, ""); err != nil {
+				t.Fatal(err)
+			}
+
+			for _, code := range c.statuses {
+				status.Store(int64(code))
+				clock.Advance(30 * time.Second)
+				_, _ = v.Verify(t.Context(), unknown.sign(t, server.jobClaims(clock.Now())), "") // waits for the fetch
+			}
+			_, err := v.Verify(t.Context(), token, "")
+
+			var want error
+			if c.withdrawn {
+				want = assertion.ErrUnavailable
+			}
+			if !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		})
+	}
+}
+
+// After the first 404, a known key's tokens must not have to wait five minutes for the next fetch.
+func TestGoneDocumentIsFetchedAgainSoon(t *testing.T) {
+	t.Parallel()
+	key := newKeyPair(t, "1")
+	server, clock := newKeyServer(t, jwkSet(t, key)), clocktest.New(time.Now())
+	v := newVerifier(t, server.clientsFile(""), withClock(clock.Now))
+	verify := func(key keyPair) error {
+		_, err := v.Verify(t.Context(), key.sign(t, server.jobClaims(clock.Now())), "")
+		return err
+	}
+	if err := verify(key); err != nil {
+		t.Fatal(err)
+	}
+
+	server.publish("", http.StatusNotFound)
+	clock.Advance(assertion.MinRefetchInterval)
+	_ = verify(newKeyPair(t, "2")) // waits for the fetch
+	clock.Advance(time.Minute)
+
+	testutil.PollUntil(t, time.Minute, "the key is withdrawn", func() bool { return verify(key) != nil })
 }
 
 // The outage's warning says that the cached keys are in use, so it must not be the last word.

@@ -119,6 +119,8 @@ const maxDocumentSize = 1 << 20
 type ResponseError struct {
 	// Reason is a verb phrase such as "returned 502 Bad Gateway".
 	Reason string
+	// Status is the HTTP status if that is what is wrong, and otherwise zero.
+	Status int
 }
 
 // Error implements the error interface. The message does not include the document's name or
@@ -150,7 +152,7 @@ func Get(ctx context.Context, url, caFile, bearerToken string) ([]byte, error) {
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		return nil, &ResponseError{"returned " + response.Status}
+		return nil, &ResponseError{Reason: "returned " + response.Status, Status: response.StatusCode}
 	}
 
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxDocumentSize+1))
@@ -158,7 +160,7 @@ func Get(ctx context.Context, url, caFile, bearerToken string) ([]byte, error) {
 		return nil, err
 	}
 	if len(text) > maxDocumentSize {
-		return nil, &ResponseError{fmt.Sprintf("returned more than %d bytes", maxDocumentSize)}
+		return nil, &ResponseError{Reason: fmt.Sprintf("returned more than %d bytes", maxDocumentSize)}
 	}
 	return text, nil
 }
