@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -17,20 +17,23 @@ import (
 	"signet/clients/assertion"
 	"signet/httpapi"
 	"signet/testutil"
+	"signet/testutil/expect"
 )
 
-// A logoutBackend fakes token verification and Redis for the logout queue. Its logout
-// tokens are just user names. Names starting with "new-" cannot be verified until
-// keyKnownAt. Names starting with "forged-" can never be verified.
+// A logoutBackend fakes token verification and Redis for the logout queue. Its logout tokens are just
+// user names, which cannot be verified until repairTime has passed. Names starting with "forged-" are
+// then rejected. Names starting with "hanging-" can never be verified, and a retry takes all its time.
 type logoutBackend struct {
 	httpapi.TokenService
 
-	keyKnownAt time.Time
+	repairedAt time.Time
 
-	mu            sync.Mutex
-	verifications map[string]int
-	applied       map[string]bool
+	mu      sync.Mutex
+	waited  map[string]time.Duration // at the last verification
+	applied map[string]bool
 }
+
+const repairTime = time.Minute
 
 type logoutVerifier struct {
 	httpapi.Assertions
@@ -38,18 +41,30 @@ type logoutVerifier struct {
 	backend *logoutBackend
 }
 
-func (v logoutVerifier) VerifyLogout(_ context.Context, user string) (assertion.Logout, error) {
+func (v logoutVerifier) VerifyLogout(ctx context.Context, user string, waited time.Duration) (assertion.Logout, error) {
+	hanging := strings.HasPrefix(user, "hanging-")
+	if hanging && waited > 0 {
+		<-ctx.Done()
+	}
+
 	b := v.backend
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.verifications[user]++
-	if strings.HasPrefix(user, "forged-") || strings.HasPrefix(user, "new-") && time.Now().Before(b.keyKnownAt) {
+	b.waited[user] = waited
+	if hanging || time.Now().Before(b.repairedAt) {
 		return assertion.Logout{}, assertion.ErrUnavailable
+	}
+	if strings.HasPrefix(user, "forged-") {
+		return assertion.Logout{}, &assertion.ValidationError{Reason: "unknown signing key"}
 	}
 	return assertion.Logout{Subject: user, Revocations: []assertion.LoginRevocation{{Name: user}}}, nil
 }
 
-func (b *logoutBackend) Logout(_ context.Context, l assertion.Logout, _ audit.Record) error {
+func (b *logoutBackend) Logout(ctx context.Context, l assertion.Logout, _ audit.Record) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.applied[l.Subject] = true
@@ -69,8 +84,9 @@ type logoutFixture struct {
 
 func newLogoutFixture(t *testing.T) *logoutFixture {
 	f := &logoutFixture{t: t, log: &testutil.LogBuffer{}, logoutBackend: &logoutBackend{
-		keyKnownAt:    time.Now().Add(assertion.MinRefetchInterval),
-		verifications: map[string]int{}, applied: map[string]bool{},
+		repairedAt: time.Now().Add(repairTime),
+		waited:     map[string]time.Duration{},
+		applied:    map[string]bool{},
 	}}
 	server := httpapi.New(httpapi.Config{
 		Issuer: issuerURL, Service: f.logoutBackend, Assertions: logoutVerifier{backend: f.logoutBackend},
@@ -88,12 +104,15 @@ func newLogoutFixture(t *testing.T) *logoutFixture {
 	return f
 }
 
-// queue sends n logout requests and checks that each one receives a 503.
-func (f *logoutFixture) queue(prefix string, n int) {
+// queue sends n logout requests from an address, in which # stands for the request's number, and checks
+// that each one receives a 503.
+func (f *logoutFixture) queue(prefix string, n int, from string) {
 	f.t.Helper()
 	for i := range n {
 		w := httptest.NewRecorder()
-		f.public.ServeHTTP(w, request(http.MethodPost, "/oauth2/logout", encodeForm("logout_token", fmt.Sprint(prefix, i))))
+		r := request(http.MethodPost, "/oauth2/logout", encodeForm("logout_token", fmt.Sprint(prefix, i)))
+		r.RemoteAddr = strings.ReplaceAll(from, "#", strconv.Itoa(i))
+		f.public.ServeHTTP(w, r)
 		if w.Code != http.StatusServiceUnavailable {
 			f.t.Fatalf("got status %d, want 503: %s", w.Code, w.Body)
 		}
@@ -119,31 +138,48 @@ func (f *logoutFixture) wantLogged(text string, want int) {
 	}
 }
 
-func TestUnverifiedLogoutIsRetriedOnce(t *testing.T) {
+const providerAddress, forgerAddress = "192.0.2.1:1", "192.0.2.2:1"
+
+func TestUnverifiedLogoutWaitsUntilAcceptedOrRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLogoutFixture(t)
-		f.queue("forged-", 1)
-		f.queue("new-", 1)
-		f.wantAfter(assertion.MinRefetchInterval+time.Second, 1)
-		f.wantAfter(time.Hour, 1)
+		f.queue("forged-", 1, forgerAddress)
+		f.queue("user-", 1, providerAddress)
+
+		f.wantAfter(repairTime-time.Second, 0)
+		f.wantAfter(time.Second, 1)
+		f.wantAfter(time.Minute, 1)
 		f.stop()
-		if want := map[string]int{"forged-0": 2, "new-0": 2}; !maps.Equal(f.verifications, want) {
-			t.Errorf("got verifications %v, want %v", f.verifications, want)
-		}
+
+		expect.Equal(t, "waited", f.waited, map[string]time.Duration{"forged-0": repairTime, "user-0": repairTime})
 		f.wantLogged("dropping a logout token", 1)
 	})
 }
 
-func TestQueueOfUnverifiedLogoutsIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newLogoutFixture(t)
-		f.queue("forged-first-", 1)
-		synctest.Wait() // the retry loop dequeues this logout and holds it
-		f.queue("forged-", httpapi.MaxUnverifiedLogouts+7)
-		f.wantLogged("will not be retried", 7)
-		f.stop()
-		f.wantLogged("dropping a logout token", httpapi.MaxUnverifiedLogouts+1)
-	})
+func TestFloodOfUnverifiedLogouts(t *testing.T) {
+	const excess = 7
+	for name, c := range map[string]struct {
+		from        string
+		wantApplied int
+	}{
+		"from another address":      {forgerAddress, 2},
+		"from an IPv6 network":      {"[2001:db8::#]:1", 2},
+		"through an unlisted proxy": {providerAddress, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newLogoutFixture(t)
+				f.queue("before-", 1, providerAddress)
+				f.queue("hanging-", httpapi.MaxUnverifiedLogouts-2+excess, c.from)
+				f.queue("after-", 1, providerAddress)
+
+				f.wantLogged("too many logouts are awaiting verification", excess)
+				f.wantAfter(repairTime+2*assertion.MinRefetchInterval, c.wantApplied)
+				f.stop()
+				f.wantLogged("the replica is shutting down", httpapi.MaxUnverifiedLogouts-c.wantApplied)
+			})
+		})
+	}
 }
 
 func TestLogoutSignedWithNewKey(t *testing.T) {

@@ -335,7 +335,7 @@ func (s *site) checkFederatedSession(t *testing.T) {
 	expect.Equal(t, "token", fromSession(t, resp.AccessToken), fromSession(t, s.Active["federated session"]))
 
 	verifier := assertion.New(assertion.Config{Clients: r.clients, Now: func() time.Time { return s.Time }, Logger: discard})
-	logout, err := verifier.VerifyLogout(t.Context(), s.Federated.Logout)
+	logout, err := verifier.VerifyLogout(t.Context(), s.Federated.Logout, 0)
 	must(t, err)
 	must(t, r.Logout(t.Context(), logout, audit.Record{}))
 	r.wantInvalidGrant(t, "after the logout", "portal", resp.RefreshToken)
