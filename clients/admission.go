@@ -82,7 +82,7 @@ func (r *Registry) conditions(u UserRule) []string {
 	if u.matchesMayAct() {
 		all = append(all, hadMayAct)
 	}
-	if u.usesEmail() {
+	if u.needsEmailFlag() {
 		all = append(all, hashCondition("claim", "email_verified", "true"))
 	}
 	return all

@@ -21,7 +21,7 @@ func unmatchableCheck(c *Client, warn warnFunc) {
 	for n, rule := range c.users {
 		// A rule that lists the flag shows that the tenant was configured to send it.
 		listsFlag := slices.Contains(rule.token.claims, claim{"email_verified", "true"})
-		if rule.usesEmail() && !listsFlag && isEntraID(rule.token.issuer) {
+		if rule.needsEmailFlag() && !listsFlag && isEntraID(rule.token.issuer) {
 			warn(fmt.Sprintf("users[%d]", n), "matches no token of Entra ID, which does not send "+needsVerifiedEmail,
 				"use oid instead of email; in `subject`, that changes the users' sub and logs them out")
 		}
@@ -36,6 +36,14 @@ func (t tokenRule) isForGitLab() bool {
 	return strings.Contains(strings.ToLower(t.name+" "+t.issuer.URL), "gitlab") || slices.ContainsFunc(t.claims, isGitLabs)
 }
 
+// entraHosts has the hosts of Entra ID's issuers in each of its clouds.
+var entraHosts = []string{
+	"login.microsoftonline.com", "sts.windows.net",
+	"login.microsoftonline.us",
+	"login.partner.microsoftonline.cn", "sts.chinacloudapi.cn",
+}
+
 func isEntraID(issuer Issuer) bool {
-	return strings.HasPrefix(issuer.URL, "https://login.microsoftonline.com/") || strings.HasPrefix(issuer.URL, "https://sts.windows.net/")
+	host, _, _ := strings.Cut(strings.ToLower(issuer.Key()), "/")
+	return slices.Contains(entraHosts, host) || strings.HasSuffix(host, ".ciamlogin.com") // an external tenant
 }

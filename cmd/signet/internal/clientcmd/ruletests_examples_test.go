@@ -105,6 +105,9 @@ func userExamples(t *testing.T) map[string]ruleExample {
 			in(doctest.Replace(t, guide, keycloak.clients, "realm_access: {roles: clerk}", "%s")),
 		"verified email": spanExample(t, guide, `subject: "okta:{email}"`, otherTests+"verified-email.yaml").
 			in(portalFile("okta", okta, "audience: 0oa1portal, %s")),
+		"verifies_email": blockExample(t, guide, "verifies_email", otherTests+"verifies-email.yaml").
+			in(`%s
+clients: [{id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: okta, audience: 0oa1portal, subject: "okta:{email}"}]}]`),
 		"may_act": spanExample(t, exchange, "claims: {may_act:", otherTests+"may-act.yaml").
 			in(portalFile("okta", okta, "audience: 0oa1portal, %s")).replacing(t, "CLIENT_ID", "0oa1portal"),
 		"partner": blockExample(t, exchange, "- id: partner-shop", otherTests+"partner-grant.yaml"),
