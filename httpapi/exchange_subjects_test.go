@@ -127,6 +127,25 @@ func TestWhenProviderScopeLimitsToken(t *testing.T) {
 	}
 }
 
+func TestPhoneAndAddressLimitOnlyIfListed(t *testing.T) {
+	t.Parallel()
+	s := newFederationServer(t)
+	s.setClients(map[string]string{"app": "grants: [token_exchange], users: [{issuer: okta}], scopes: [address, payments]"})
+	for granted, want := range map[string]any{
+		"openid profile phone": "address payments",
+		"phone":                "address payments",
+		"address":              "address",
+		"openid phone address": "address",
+		"phone delete":         nil,
+	} {
+		t.Run(granted, func(t *testing.T) {
+			w := s.exchange("app", s.okta.idToken("alice", 0, map[string]any{"aud": issuerURL, "scope": granted}), false)
+
+			expect.Equal(t, "scope", jsonBody(t, w)["scope"], want)
+		})
+	}
+}
+
 func TestWhenScpLimitsToken(t *testing.T) {
 	t.Parallel()
 	s := newFederationServer(t)

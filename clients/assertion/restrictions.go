@@ -98,7 +98,7 @@ func (u *User) LimitAsGrant() error {
 
 // setScope decides which of the token's claims, if any, limits the scope of the new token.
 func (u *User) setScope(client *clients.Client, rule clients.UserRule, forSignet bool) error {
-	onlyLoginScopes := clients.IsLoginScope(u.claimedScope("scope"))
+	onlyLoginScopes := client.IsLoginScope(u.claimedScope("scope"))
 	switch {
 	case u.Grant != nil && (rule.ScopeClaim != "" || client.HasScopes()):
 		// The draft fixes the claim's name. Without the claim, an agent would escape the provider's policy.
