@@ -34,6 +34,7 @@ type Digester struct {
 
 	snapshot *snapshot
 	digests  map[string]Digest
+	roster   Roster
 	keys     map[string]string // the hash of each key file, by path
 	cas      map[string]string // the same for the CA files of certificate rules
 }
@@ -51,7 +52,7 @@ func (d *Digester) Digests() map[string]Digest {
 	}
 
 	old, oldDigests := d.snapshot, d.digests
-	d.snapshot = current
+	d.snapshot, d.roster = current, current.roster()
 	d.digests = make(map[string]Digest, len(current.knownClients))
 	d.keys, d.cas = map[string]string{}, map[string]string{}
 	for id, c := range current.knownClients {
@@ -65,6 +66,9 @@ func (d *Digester) Digests() map[string]Digest {
 	}
 	return d.digests
 }
+
+// Roster returns the roster of the clients that Digests last returned. It must not be modified.
+func (d *Digester) Roster() Roster { return d.roster }
 
 func (d *Digester) digest(original *Client) Digest {
 	var files []string

@@ -32,6 +32,7 @@ func TestMayHaveSubject(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			registry, _ := open(t, entries+c.extra) // the error is the rejected entry's
 			expect.Equal(t, "possible", registry.MayHaveSubject(c.client, c.subject), c.want)
+			expect.Equal(t, "possible by the roster", registry.Roster().MayHaveSubject(c.client, c.subject), c.want && c.extra == "")
 		})
 	}
 }

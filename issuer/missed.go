@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"signet/clients"
 	"signet/refresh"
 )
 
@@ -14,12 +13,18 @@ var (
 	ErrImpossibleSubject = errors.New("no current client can have a token for that subject")
 )
 
+// KnownNames says which names a token can have. A *clients.Registry and a clients.Roster implement it.
+type KnownNames interface {
+	MayHaveClient(id string) bool
+	MayHaveSubject(id, subject string) bool
+}
+
 // Missed explains why a revocation for o ended no session, if the cause must be a mistake. It
 // returns nil for a possible user who has no session, and for a client that has been removed.
 // The remembers function reports whether a client was configured once.
-func Missed(ctx context.Context, registry *clients.Registry, remembers func(context.Context, string) (bool, error), o refresh.Owner) error {
+func Missed(ctx context.Context, known KnownNames, remembers func(context.Context, string) (bool, error), o refresh.Owner) error {
 	neverKnown := func(id string) bool {
-		if _, listed := registry.Lookup(id); listed || len(registry.Errors()) > 0 {
+		if known.MayHaveClient(id) {
 			return false
 		}
 		remembered, err := remembers(ctx, id)
@@ -29,7 +34,7 @@ func Missed(ctx context.Context, registry *clients.Registry, remembers func(cont
 	if o.ClientID != "" && neverKnown(o.ClientID) {
 		return ErrUnknownClient
 	}
-	if o.Subject == "" || registry.MayHaveSubject(o.ClientID, o.Subject) {
+	if o.Subject == "" || known.MayHaveSubject(o.ClientID, o.Subject) {
 		return nil
 	}
 	// A client is the subject of its own tokens, even after it has been removed.

@@ -13,16 +13,19 @@ func (s *service) runReports(ctx context.Context) error {
 	host, _ := os.Hostname() // it only tells replicas with one name apart
 	digester := &clients.Digester{Registry: s.registry}
 	current := func() redisstate.Report {
+		digests := digester.Digests()
 		return redisstate.Report{
 			Name:     s.cfg.Audit.Replica,
 			Host:     host,
 			PID:      os.Getpid(),
 			Version:  s.version,
+			Issuer:   s.cfg.Issuer,
 			Rings:    s.ringKIDs(),
 			JWKS:     s.publishedKIDs(),
 			MACKey:   s.cfg.Refresh.MACKey,
 			Profiles: s.profileKeys(),
-			Clients:  digester.Digests(),
+			Clients:  digests,
+			Roster:   digester.Roster(),
 		}
 	}
 	return s.shared.Replicas.Reporter().Run(ctx, current, s.clientsLoaded)

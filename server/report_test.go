@@ -47,7 +47,7 @@ func TestReplicaReportsItsClientsWithoutVault(t *testing.T) {
 		}
 	}()
 
-	testutil.WriteFile(t, s.cfg.Clients.File, "clients: [{id: orders}]\n")
+	testutil.WriteFile(t, s.cfg.Clients.File, "clients: [{id: orders, grants: [issue], audiences: [api], subjects: ['user:*']}]\n")
 	if err := s.registry.Reload(); err != nil {
 		t.Fatal(err)
 	}
@@ -61,6 +61,8 @@ func TestReplicaReportsItsClientsWithoutVault(t *testing.T) {
 	expect.Equal(t, "name", got.Name, s.cfg.Audit.Replica)
 	expect.Equal(t, "process", got.PID, os.Getpid())
 	expect.Equal(t, "version", got.Version, "dev")
+	expect.Equal(t, "issuer", got.Issuer, s.cfg.Issuer)
+	expect.Equal(t, "patterns", got.Roster["orders"].Patterns, []string{"user:*"})
 	expect.Equal(t, "MAC key", got.MACKey, "signet-refresh")
 	expect.Equal(t, "rings", got.Rings, map[string][]string{"signet-es256": {}})
 	expect.Equal(t, "JWKS", got.JWKS, []string{cachedKID})

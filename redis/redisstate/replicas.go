@@ -29,6 +29,8 @@ type Report struct {
 	Host    string `json:"host"`
 	PID     int    `json:"pid"`
 	Version string `json:"version"`
+	// Issuer is the issuer URL. Replicas of 0.22.0 do not report it.
+	Issuer string `json:"issuer,omitempty"`
 
 	// Rings maps each configured ring to the kids that verify tokens.
 	Rings map[string][]string `json:"rings"`
@@ -42,6 +44,8 @@ type Report struct {
 
 	// Clients is nil in a report that was read if Redis lacks them, or the report is damaged.
 	Clients map[string]clients.Digest `json:"-"`
+	// Roster has the rule of each of Clients. For a replica of 0.22.0, all rules are empty.
+	Roster clients.Roster `json:"-"`
 	// Age is the time since the replica last reported. It is set by [Replicas.Read].
 	Age time.Duration `json:"-"`
 }
@@ -59,6 +63,13 @@ type storedReport struct {
 	Report
 
 	ClientsHash string `json:"clients"`
+}
+
+// A storedClient is an entry of the stored clients. The rule of a client without users takes no
+// space, and 0.22.0 ignores the others.
+type storedClient struct {
+	clients.Digest
+	clients.SubjectRule
 }
 
 const (
@@ -155,8 +166,7 @@ func (p *Reporter) Store(ctx context.Context, report Report) error {
 	const op = "storing the replica's report"
 	r := p.replicas
 	if p.hash == "" || !maps.Equal(p.clients, report.Clients) {
-		p.clients = report.Clients
-		p.encoded, _ = json.Marshal(report.Clients) // cannot fail for strings
+		p.clients, p.encoded = report.Clients, encodeClients(report) // a digest covers the rule too
 		sum := sha256.Sum256(p.encoded)
 		p.hash = hex.EncodeToString(sum[:16])
 	}
@@ -175,15 +185,50 @@ func (p *Reporter) Store(ctx context.Context, report Report) error {
 	return unavailable(op, reportScript.Run(ctx, r.client, []string{r.key()}, p.id, text, ReportTTL.Milliseconds(), ReportOverdue.Milliseconds()).Err())
 }
 
+func encodeClients(report Report) []byte {
+	var stored map[string]storedClient
+	if report.Clients != nil {
+		stored = make(map[string]storedClient, len(report.Clients))
+	}
+	for id, digest := range report.Clients {
+		stored[id] = storedClient{digest, report.Roster[id]}
+	}
+	text, _ := json.Marshal(stored) // cannot fail for these types
+	return text
+}
+
+const readingReports = "reading the replicas' reports"
+
 // Read returns the reports, sorted by name. It does not write to Redis.
 //
 // If complete is false, Redis has not been receiving reports for a whole [ReportRound], as after a
 // loss of data or an outage, so even a replica that reaches it may be missing.
 func (r *Replicas) Read(ctx context.Context) (reports []Report, complete bool, err error) {
-	const op = "reading the replicas' reports"
+	stored, complete, err := r.readStored(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+
+	byHash := map[string]Report{}
+	for _, report := range stored {
+		shared, read := byHash[report.ClientsHash]
+		if !read {
+			if shared.Clients, shared.Roster, err = r.readClients(ctx, report.ClientsHash); err != nil {
+				return nil, false, unavailable(readingReports, err)
+			}
+			byHash[report.ClientsHash] = shared
+		}
+		report.Clients, report.Roster = shared.Clients, shared.Roster
+		reports = append(reports, report.Report)
+	}
+	return reports, complete, nil
+}
+
+// readStored is like Read, but does not read the clients.
+func (r *Replicas) readStored(ctx context.Context) (reports []storedReport, complete bool, err error) {
 	reply, err := readReportsScript.Run(ctx, r.client, []string{r.key()}).StringSlice()
 	if err != nil {
-		return nil, false, unavailable(op, err)
+		return nil, false, unavailable(readingReports, err)
 	}
 
 	fields := map[string]string{}
@@ -195,7 +240,6 @@ func (r *Replicas) Read(ctx context.Context) (reports []Report, complete bool, e
 	delete(fields, "since")
 	delete(fields, "last")
 
-	clientsByHash := map[string]map[string]clients.Digest{}
 	for id, value := range fields {
 		millis, text, _ := strings.Cut(value, " ")
 		age := now.Sub(parseMillis(millis)).Abs() // Redis's clock may have been set back
@@ -207,32 +251,32 @@ func (r *Replicas) Read(ctx context.Context) (reports []Report, complete bool, e
 		if json.Unmarshal([]byte(text), &stored) != nil { // it still stands for a replica
 			stored = storedReport{}
 		}
-		if _, read := clientsByHash[stored.ClientsHash]; !read {
-			if clientsByHash[stored.ClientsHash], err = r.readClients(ctx, stored.ClientsHash); err != nil {
-				return nil, false, unavailable(op, err)
-			}
-		}
-		stored.Name = cmp.Or(stored.Name, id)
-		stored.Clients, stored.Age = clientsByHash[stored.ClientsHash], age
-		reports = append(reports, stored.Report)
+		stored.Name, stored.Age = cmp.Or(stored.Name, id), age
+		reports = append(reports, stored)
 	}
 
-	slices.SortFunc(reports, func(a, b Report) int {
+	slices.SortFunc(reports, func(a, b storedReport) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Host, b.Host), cmp.Compare(a.PID, b.PID))
 	})
 	return reports, complete, nil
 }
 
 // readClients returns nil if the clients are missing or damaged.
-func (r *Replicas) readClients(ctx context.Context, hash string) (digests map[string]clients.Digest, err error) {
+func (r *Replicas) readClients(ctx context.Context, hash string) (map[string]clients.Digest, clients.Roster, error) {
 	text, err := r.client.Get(ctx, r.clientsKey(hash)).Bytes()
 	if err != nil && !errors.Is(err, redis.Nil) {
-		return nil, err
+		return nil, nil, err
 	}
-	if json.Unmarshal(text, &digests) != nil {
-		digests = nil
+	var stored map[string]storedClient
+	if damaged := json.Unmarshal(text, &stored) != nil; damaged || stored == nil {
+		return nil, nil, nil
 	}
-	return digests, nil
+
+	digests, roster := make(map[string]clients.Digest, len(stored)), make(clients.Roster, len(stored))
+	for id, client := range stored {
+		digests[id], roster[id] = client.Digest, client.SubjectRule
+	}
+	return digests, roster, nil
 }
 
 // parseMillis returns the zero time if text is not a time in Unix milliseconds.

@@ -26,10 +26,12 @@ func newReport(name, settings string) redisstate.Report {
 		Host:     "host",
 		PID:      1,
 		Version:  "1.2.3",
+		Issuer:   "https://tokens.example.com",
 		Rings:    map[string][]string{"es": {kidOf("es")}},
 		MACKey:   "signet-refresh",
 		Profiles: map[string]redisstate.ProfileKey{"github": {Key: "app", Version: 2, KID: kidOf("app")}},
 		Clients:  map[string]clients.Digest{"orders": {Settings: settings, Files: "files"}},
+		Roster:   clients.Roster{"orders": {Patterns: []string{"user:*"}, Prefixes: []string{"okta:"}, Exchanges: true}},
 	}
 }
 

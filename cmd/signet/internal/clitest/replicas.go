@@ -30,7 +30,7 @@ func NewReplica(t *testing.T, redis *miniredis.Miniredis, name string) (report f
 			return
 		}
 		digester := clients.Digester{Registry: registry}
-		store(redisstate.Report{Name: name, Version: "1.0", Clients: digester.Digests()})
+		store(redisstate.Report{Name: name, Version: "1.0", Issuer: "https://tokens.example.com", Clients: digester.Digests(), Roster: registry.Roster()})
 	}
 }
 
