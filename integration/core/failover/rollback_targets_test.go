@@ -68,7 +68,9 @@ func byRequest(kind string) func(*testing.T, *rollbacks, *target) bool {
 func byCommand(flag func(*target) string) func(*testing.T, *rollbacks, *target) bool {
 	return func(t *testing.T, r *rollbacks, x *target) bool {
 		t.Helper()
-		return harness.Command{}.Run(t, "sessions", "revoke", "--yes", "--config", r.Config(x.replica), flag(x)).Code == 0
+		result := harness.Command{}.Run(t, "sessions", "revoke", "--yes", "--config", r.Config(x.replica), flag(x))
+		// A session that Redis has lost looks like a typo, but its revocation must hold too.
+		return result.Code == 0 || strings.Contains(result.Stderr, "the revocation is stored anyway")
 	}
 }
 

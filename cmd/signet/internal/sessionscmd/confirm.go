@@ -44,10 +44,13 @@ func (c *replicaCheck) finish(ctx context.Context, o *revokeOptions) error {
 	if late {
 		var err error
 		if comparison, err = replicas.Await(ctx, c.state.Replicas, c.files, replicaPatience); err != nil {
-			return fmt.Errorf(done+"the replicas' clients were not checked, so run the command again: %w", c.wrapRedisError(err))
+			return fmt.Errorf("the revocation is stored, but the replicas' clients were not checked, so run the command again: %w", c.wrapRedisError(err))
 		}
 	}
 
+	if len(comparison.Replicas) == 0 {
+		return fmt.Errorf("%w. An old credential may still work, so run this command again once they report", c.unusedError())
+	}
 	if differing := comparison.Differing(); len(differing) > 0 {
 		var list strings.Builder
 		for _, r := range differing {
@@ -57,19 +60,14 @@ func (c *replicaCheck) finish(ctx context.Context, o *revokeOptions) error {
 			&list, capitalize(comparison.Remedy()))
 	}
 
-	if late && len(comparison.Replicas) > 0 {
+	if late {
 		if err := c.revokeAgain(ctx, o); err != nil {
 			return err
 		}
 	}
 
 	if gap := comparison.Gap(); gap != "" {
-		if len(comparison.Replicas) > 0 {
-			return fmt.Errorf(done+"an old credential may still work, because %s; run this command again in a minute", gap)
-		}
-		// This is no failure, because a revocation must also work while the replicas are stopped.
-		cli.Warnf(c.cmd, "an old credential may still work, because %s; if you have withdrawn one, test it at each replica, and run this command again once all reject it", gap)
-		return nil
+		return fmt.Errorf(done+"an old credential may still work, because %s; run this command again in a minute", gap)
 	}
 	agreement, partial := comparison.Agreement()
 	if partial {
@@ -96,7 +94,7 @@ func (c *replicaCheck) revokeAgain(ctx context.Context, o *revokeOptions) error 
 	n, _, err := c.store.RevokeAll(ctx, o.owner)
 	cli.WriteAuditRecord(c.cmd, c.cfg.Audit, audit.Record{Owner: o.owner.ClientID, Count: n}, err)
 	if err != nil {
-		return fmt.Errorf("cannot revoke what was issued while the replicas loaded their clients: %w", c.explainFailure(err))
+		return fmt.Errorf("cannot revoke what was issued while the replicas loaded their clients: %w", c.explainFailure(ctx, err))
 	}
 	cli.Printf(c.cmd, "Waited for the replicas, and revoked what was issued meanwhile. Further sessions revoked: %d.\n", n)
 	return nil

@@ -31,9 +31,7 @@ func (f *sessionsFixture) clientsFile() (path, text string) {
 func TestRevokingClientSaysThatFetchedKeysWereNotCompared(t *testing.T) {
 	f := newSessionsFixture(t)
 	const text = "clients: [{id: remote, keys: {url: 'https://remote.example.com/keys'}}, {id: local}]"
-	path, _ := f.clientsFile()
-	testutil.WriteFile(t, path, text)
-	clitest.NewReplica(t, f.redis, "a")(text)
+	f.deploy(text)
 
 	for id, want := range map[string]bool{"remote": true, "local": false} {
 		stdout, _ := f.sessions(clitest.ExitOK, "revoke", "--client", id, "--yes")
@@ -57,7 +55,7 @@ func TestRevokingClientChecksReplicas(t *testing.T) {
 	}{
 		"all current":         {current: []string{"a", "b"}, wantStdout: "have this host's clients. No other replica was checked:\n  a, b\n"},
 		"one stale":           {current: []string{"a"}, stale: []string{"b"}, code: clitest.ExitFailed, wantStderr: "these replicas:\n  b runs 1.0"},
-		"no reports":          {wantStderr: "warning: an old credential may still work, because no replica reports"},
+		"no reports":          {code: clitest.ExitFailed, wantStderr: "signet: no replica reports"},
 		"no files":            {stale: []string{"a", "b"}, change: remove, wantStdout: "this host has no clients files"},
 		"stale without files": {current: []string{"a"}, stale: []string{"b"}, change: remove, code: clitest.ExitFailed, wantStderr: "differs from another replica"},
 		"invalid file":        {current: []string{"a"}, change: damage, code: clitest.ExitFailed, wantStderr: "unreadable or invalid"},
@@ -66,6 +64,7 @@ func TestRevokingClientChecksReplicas(t *testing.T) {
 			f := newSessionsFixture(t)
 			token, _ := f.login("user:alice", "login", "")
 			path, text := f.clientsFile()
+			f.stopReplicas()
 			for _, name := range c.current {
 				clitest.NewReplica(t, f.redis, name)(text)
 			}
@@ -97,12 +96,13 @@ func TestOtherRevocationsIgnoreReplicas(t *testing.T) {
 	}
 }
 
-// onSecondRead calls hook before the command reads the reports for the second time, which is after
-// its revocation. If hook returns true, it has answered the read.
-func (f *sessionsFixture) onSecondRead(hook func(*server.Peer) bool) {
+// onWait calls hook when the command begins to wait for the replicas. If no session matched, it has
+// read their reports once before its revocation, and twice after. If hook returns true, it has
+// answered the read.
+func (f *sessionsFixture) onWait(hook func(*server.Peer) bool) {
 	var reads atomic.Int32
 	f.redis.Server().SetPreHook(func(peer *server.Peer, command string, args ...string) bool {
-		return command == "EVALSHA" && slices.Equal(args[1:], []string{"1", "signet:seen:replicas"}) && reads.Add(1) == 2 && hook(peer)
+		return command == "EVALSHA" && slices.Equal(args[1:], []string{"1", "signet:seen:replicas"}) && reads.Add(1) == 4 && hook(peer)
 	})
 }
 
@@ -115,7 +115,7 @@ func TestRevokingClientCoversTheWait(t *testing.T) {
 	report(staleClients)
 
 	started := make(chan string, 1)
-	f.onSecondRead(func(*server.Peer) bool {
+	f.onWait(func(*server.Peer) bool {
 		token, _ := f.login("user:ceo", "login", "") // with the leaked secret
 		expect.Equal(t, "session is active at first", f.isActive(token), true)
 		started <- token
@@ -130,21 +130,22 @@ func TestRevokingClientCoversTheWait(t *testing.T) {
 
 func TestRevokingClientFailsIfReportsCannotBeRead(t *testing.T) {
 	f := newSessionsFixture(t)
-	f.onSecondRead(func(peer *server.Peer) bool {
+	f.report(staleClients)
+	f.onWait(func(peer *server.Peer) bool {
 		peer.WriteError("ERR broken")
 		return true
 	})
 
 	_, stderr := f.sessions(clitest.ExitFailed, "revoke", "--client", "login", "--yes")
 
-	clitest.WantContains(t, stderr, "the revocation is in effect, but the replicas' clients were not checked")
+	clitest.WantContains(t, stderr, "the revocation is stored, but the replicas' clients were not checked")
 }
 
 func TestStaleReplicaAtOneSiteSparesNoOther(t *testing.T) {
 	first, second := newSessionsFixture(t), newSessionsFixture(t)
 	clitest.NewReplica(t, first.redis, "a")(staleClients)
 	token, _ := second.login("user:alice", "login", "")
-	first.onSecondRead(func(*server.Peer) bool {
+	first.onWait(func(*server.Peer) bool {
 		expect.Equal(t, "session at the second site is active during the wait", second.isActive(token), false)
 		return false
 	})

@@ -36,7 +36,7 @@ func TestRevokeByEmailWritesLogOnce(t *testing.T) {
 	expect.Equal(t, "active after a dry run", f.isActive(tokens[0]), true)
 
 	stdout, stderr := f.sessions(0, "revoke", "--email", strings.ToUpper(address), "--reason", "HR-77", "--yes")
-	clitest.WantContains(t, stdout, "Sessions revoked for user:150: 1.", "None was missed, because every other session began with another address.")
+	clitest.WantContains(t, stdout, "Sessions revoked for user:150: 1.", "Every other session at the checked clients began with another address.")
 	expect.Equal(t, "records", strings.Count(stderr, "--reason=HR-77"), subjects)
 	expect.Equal(t, "the records have the address", strings.Contains(strings.ToLower(stderr), address), false)
 	expect.Equal(t, "entries in the log", f.logged(), subjects)
@@ -63,14 +63,21 @@ func TestRevokeByEmailNamesClientsWithoutAddresses(t *testing.T) {
 }
 
 // The person may have a session at a client that this host's file lacks.
-func TestRevokeByEmailDoesNotTrustOutdatedClientsFile(t *testing.T) {
+func TestRevokeByEmailChecksTheReplicasClients(t *testing.T) {
 	f := newSessionsFixture(t)
 	token, _ := f.loginWith(address, "user:alice")
-	clitest.NewReplica(t, f.redis, "a")(staleClients)
-
-	_, stderr := f.sessions(1, "revoke", "--email", address, "--yes")
-	clitest.WantContains(t, stderr, "cannot tell whether the person has another subject")
+	f.removeClientsFile()
+	f.sessions(0, "revoke", "--email", address, "--yes")
 	expect.Equal(t, "active", f.isActive(token), false)
+
+	f.report("clients: [{id: new}]")
+	f.login("user:a.smith", "new", "")
+	_, stderr := f.sessions(1, "revoke", "--email", address, "--yes")
+	clitest.WantContains(t, stderr, "client new, the latest at")
+
+	f.stopReplicas()
+	_, stderr = f.sessions(1, "revoke", "--email", address, "--yes")
+	clitest.WantContains(t, stderr, "cannot tell whether the person has another subject")
 }
 
 func TestEmailFailures(t *testing.T) {
@@ -84,6 +91,7 @@ func TestEmailFailures(t *testing.T) {
 		{"revoke --yes --email alcie@example.com", 1, "no recent login is known"},
 		{"list --email alcie@example.com", 1, "no recent login is known"},
 		{"revoke --yes --subject user:" + address, 1, "run the command with --email"},
+		{"revoke --yes --client logn --email " + address, 1, `client "logn" is not in`},
 		{"revoke --yes --email alice", 2, "is not an email address"},
 		{"revoke --yes --subject user:alice --email " + address, 2, "either --email or --subject"},
 		{"revoke --yes --sid 47DEQpj8HBSa-_TImW-5JA --email " + address, 2, "either --sid"},

@@ -13,7 +13,6 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 
 	"signet/cmd/signet/internal/clitest"
-	"signet/config"
 	"signet/testutil"
 	"signet/testutil/expect"
 	"signet/vaultkeys/revocationlog"
@@ -150,11 +149,7 @@ func TestWithdrawnClientsSessionIsListedOnlyUnderIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newSessionsFixture(t)
 			_, sid := f.login("user:alice", "login", "")
-			cfg, err := config.Load(f.config)
-			if err != nil {
-				t.Fatal(err)
-			}
-			testutil.WriteFile(t, cfg.Clients.File, text)
+			f.deploy(text)
 
 			bySubject, _ := f.sessions(clitest.ExitOK, "list", "--subject", "user:alice")
 			byClient, _ := f.sessions(clitest.ExitOK, "list", "--client", "login")
@@ -175,16 +170,13 @@ func TestListShowsOnlyWhatReplicasHonor(t *testing.T) {
 	f.redis.SetTime(start.Add(50 * time.Minute))
 	_, recent := f.login("user:alice", "login", "")
 	f.redis.SetTime(start.Add(time.Hour))
-	cfg, err := config.Load(f.config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	testutil.WriteFile(t, cfg.Clients.File, `clients: [{id: login, grants: [issue, refresh_token], audiences: [api], scopes: [profile], subjects: ["user:*"], idle: 30m}]`)
+	f.deploy(`clients: [{id: login, grants: [issue, refresh_token], audiences: [api], scopes: [profile], subjects: ["user:*"], idle: 30m}]`)
 
 	stdout, _ := f.sessions(clitest.ExitOK, "list", "--subject", "user:alice", "-o", "json")
 	expect.Equal(t, "the idle session is listed", strings.Contains(stdout, old), false)
 	clitest.WantContains(t, stdout, recent, `"idle_expires_at": "`+start.Add(80*time.Minute).Format(time.RFC3339))
 
+	f.stopReplicas() // the fixture's names no MAC key
 	f.vault.CreateKey("signet-refresh", "hmac")
 	t.Setenv("VAULT_TOKEN", "operator")
 	f.sessions(clitest.ExitOK, "revoke-all", "--yes")

@@ -45,6 +45,7 @@ func TestListDoesNotTrustOutdatedClientsFile(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newSessionsFixture(t)
+			f.stopReplicas()
 			_, sid := f.login("user:bob", "login", "")
 			path, atReplica := f.clientsFile()
 			testutil.WriteFile(t, path, disabled)
