@@ -69,6 +69,8 @@ func (s claimSet) objection(rule []claim) string {
 		return needsVerifiedEmail
 	case s.texts["ref_path"] != nil && hasBareRef(rule): // only GitLab sends that claim, under any URL
 		return "ref_type in the rule, because GitLab's ref does not tell a branch from a tag"
+	case s.exact[pullRequestTarget] && excludesPullRequestTarget(rule):
+		return needsEvent
 	}
 	return ""
 }

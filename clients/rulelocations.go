@@ -102,10 +102,7 @@ func (r *Registry) WithWiderRule(l RuleLocation, wider Rule) *Registry {
 	snap.wider = &widerRule{client: c}
 
 	widen := func(rule *tokenRule) {
-		rule.issuer.Keys, rule.claims = wider.Issuer.Keys, nil
-		for _, required := range wider.Claims {
-			rule.claims = append(rule.claims, required.claim())
-		}
+		rule.issuer.Keys, rule.claims = wider.Issuer.Keys, wider.claims()
 	}
 	if n := l.index - len(c.assertions); n >= 0 {
 		widen(&c.users[n].token)

@@ -109,6 +109,12 @@ func (r removal) isNoticedBy(ctx context.Context, c Check) bool {
 	if !r.affects(c) {
 		return false
 	}
+	// This is the stranger that authors think of first. The rule would keep it out even without its
+	// event_name, but would then admit the other events.
+	if c.Stranger != "" && r.condition.IsEventOfOutsider(c.trial.token.Claims) {
+		return true
+	}
+
 	again, _ := r.after.check(ctx, c.test, c.candidate)
 	return !again.Passed
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"signet/testutil/expect"
 )
 
 // A run must not send each token to every client of an identity provider, or index every rule again
@@ -46,6 +48,35 @@ func TestCostOfTestDoesNotGrowWithOtherClients(t *testing.T) {
 			if few, many := allocations(2), allocations(500); many > few+250 {
 				t.Errorf("got %.0f allocations with 500 clients, want about the %.0f with 2", many, few)
 			}
+		})
+	}
+}
+
+func TestPullRequestTargetTestsOnlyTheEvent(t *testing.T) {
+	t.Parallel()
+	const (
+		caller = "expect: c\nclaims: {iss: 'https://a', aud: '" + issuerURL + "', sub: x, repo: shop, ref: main, event_name: push}\n"
+		target = "event_name: pull_request_target"
+	)
+	for name, c := range map[string]struct{ claims, strangers, untested string }{
+		"stranger for the event":    {", event_name: push", "b: {repo: x}, c: {" + target + "}", ""},
+		"no stranger for the event": {", event_name: push", "b: {repo: x}", "event_name"},
+		"two changes":               {", event_name: push", "b: {repo: x, " + target + "}", "event_name repo"},
+		"rule without an event":     {"", "b: {repo: x, " + target + "}", "repo"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newMatcher(t, "issuers: [{name: a, issuer: 'https://a'}]\nclients: [{id: c, assertions: [{issuer: a, claims: {repo: shop, ref: main"+c.claims+"}}]}]").NewSuite()
+			if err := s.Run(t.Context(), "test.yaml", []byte(caller+"reject: {a: {ref: x}, "+c.strangers+"}")); err != nil {
+				t.Fatal(err)
+			}
+
+			var untested []string
+			for _, condition := range s.Gaps(t.Context()).UntestedConditions {
+				untested = append(untested, condition.Claim...)
+			}
+
+			expect.Equal(t, "a check failed", s.broken["c"], false)
+			expect.Equal(t, "untested conditions", strings.Join(untested, " "), c.untested)
 		})
 	}
 }

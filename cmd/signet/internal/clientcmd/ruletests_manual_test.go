@@ -87,6 +87,10 @@ func TestManualRulesNeedEachSetting(t *testing.T) {
 					if key == "issuer" || !strings.Contains(e.printed, key) {
 						return
 					}
+					// The README's only stranger for the event is one that the rule's ref keeps out too.
+					if key == "event_name" && e.file == "README.md" {
+						return
+					}
 					t.Run("without "+key, func(t *testing.T) {
 						if code, _ := run(t); code == clitest.ExitOK {
 							t.Errorf("the tests pass with the rule %v", rule)
