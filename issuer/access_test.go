@@ -102,6 +102,15 @@ func randomClient(random *rand.Rand) map[string]any {
 		}
 	}
 
+	return withoutInvalidSubjects(entry)
+}
+
+// withoutInvalidSubjects deletes the subjects of an entry whose grants do not allow them.
+func withoutInvalidSubjects(entry map[string]any) map[string]any {
+	grants, _ := entry["grants"].([]string)
+	if slices.Contains(grants, "token_exchange") && !slices.Contains(grants, "issue") && !slices.Contains(grants, "refresh_token") {
+		delete(entry, "subjects")
+	}
 	return entry
 }
 

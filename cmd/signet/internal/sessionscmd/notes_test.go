@@ -20,7 +20,8 @@ func TestMistypedRevocationEndsWithItsCause(t *testing.T) {
 		login  = "clients:\n  - {id: login, grants: [issue, refresh_token], audiences: [api], subjects: [\"user:*\"]}\n"
 		others = `  - {id: admin, grants: [issue], audiences: [api], subjects: ["user:*", "admin:*"]}
   - {id: portal, grants: [token_exchange], audiences: [api], users: [{issuer: okta, audience: portal}]}
-  - {id: gateway, grants: [token_exchange], audiences: [api], exchanges: [api], subjects: ["staff:*"]}
+  - {id: gateway, grants: [token_exchange], audiences: [api], exchanges: [api]}
+  - {id: reports, grants: [client_credentials], audiences: [api], subjects: ["staff:*"]}
 issuers: [{name: okta, issuer: "https://okta.example.com"}]
 `
 	)
