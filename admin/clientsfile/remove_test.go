@@ -32,6 +32,7 @@ func TestRemove(t *testing.T) {
 		},
 		"invalid entries":   {"clients:\n- id: x\n  typo:\n- id: a\n  ttl: 3\n", "clients:\n- id: a\n  ttl: 3\n"},
 		"user of an anchor": {"clients:\n- {id: a, scopes: &s [r]}\n- id: x\n  scopes: *s\n", "clients:\n- {id: a, scopes: &s [r]}\n"},
+		"user of a mapping": {"%YAML 1.2\n---\nclients:\n- {id: a, own_claims: &m {t: v}}\n- id: x\n  own_claims: *m\n", "%YAML 1.2\n---\nclients:\n- {id: a, own_claims: &m {t: v}}\n"},
 		"unused anchor":     {"clients:\n- {id: x, scopes: &s [r]}\n- id: a\n", "clients:\n- id: a\n"},
 	} {
 		if got, _, err := clientsfile.Remove(nil, "clients.yaml", c.file, "x"); err != nil || got != c.want {
@@ -44,6 +45,7 @@ func TestRemoveFails(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ file, want, lines string }{
 		"anchor in use":           {"clients:\n- id: x\n  scopes: &s [r]\n- {id: a, scopes: *s}\n", "alias", "lines 2 to 3"},
+		"mapping in use":          {"clients:\n- id: x\n  own_claims: &m\n    t: v\n- {id: a, own_claims: *m}\n", "alias", "lines 2 to 4"},
 		"anchor used by issuer":   {"clients: [{id: x, ring: &n ci}]\nissuers: [{name: *n, issuer: 'https://ci'}]\n", "alias", "line 1"},
 		"anchor that hides one":   {"clients:\n- {id: a, scopes: &s [admin]}\n- {id: x, scopes: &s [r]}\n- {id: b, scopes: *s}\n", "alias", "line 3"},
 		"comment would turn text": {"clients:\n- id: a\n  ring: |\n    r\n- id: x\n    # note\n", "another part", "line 5"},

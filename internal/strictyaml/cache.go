@@ -1,8 +1,7 @@
 package strictyaml
 
 // A Cache holds the syntax tree of each text that it has parsed, for a command whose steps each
-// read the same file. A nil Cache holds nothing. A Cache is not safe for concurrent use, and
-// [Map.ResolveEnv], which changes the tree, must not be used on its documents.
+// read the same file. A nil Cache holds nothing. A Cache is not safe for concurrent use.
 type Cache map[string]*tree
 
 // Parse is like [Parse], but parses each text only once. Every call returns a new Document.

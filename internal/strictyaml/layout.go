@@ -67,10 +67,11 @@ func (l *Layout) LineStart(at int) int { return strings.LastIndexByte(l.Text[:at
 // LineEnd returns the offset of the first line ending from at onward, or the length of the text.
 func (l *Layout) LineEnd(at int) int { return lineEnd(l.Text, at) }
 
-// Setting locates a key of m. It reports false if the key is absent or cannot be located.
+// Setting locates a key of m. It reports false if the key is absent or cannot be located, or if m
+// is an alias, whose keys are written elsewhere.
 func (l *Layout) Setting(m *Map, key string) (Setting, bool) {
 	e, ok := m.find(key)
-	if !ok || !l.located {
+	if !ok || !l.located || m.node.form == yaml.AliasNode {
 		return Setting{}, false
 	}
 	return Setting{Key: e.key.span, ColonEnd: e.value.markEnd, Value: e.value.span, InBraces: m.node.isFlow()}, true

@@ -83,3 +83,14 @@ func FuzzLayout(f *testing.F) {
 		}
 	})
 }
+
+// An edit at the key's position would change the anchor's mapping too.
+func TestKeyOfAliasIsNotLocated(t *testing.T) {
+	t.Parallel()
+	l := strictyaml.Cache(nil).ParseLayout("a: &x {k: v}\nb: *x\n")
+	for key, want := range map[string]bool{"a": true, "b": false} {
+		if _, got := l.Setting(l.Root().Map(key), "k"); got != want {
+			t.Errorf("%s: got located = %t, want %t", key, got, want)
+		}
+	}
+}

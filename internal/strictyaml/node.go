@@ -41,7 +41,7 @@ func (k kind) String() string {
 		listKind:        "a list",
 		timeKind:        "a tag",
 		tagKind:         "a tag",
-		aliasKind:       "an alias that does not refer to an earlier list or string",
+		aliasKind:       "an alias that does not refer to an earlier mapping, list or string",
 		unsupportedKind: "an unsupported value",
 	}[k]
 }

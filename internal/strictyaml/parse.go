@@ -79,7 +79,7 @@ func prepare(data []byte) string {
 		data = bytes.ReplaceAll(data, []byte("\r\r\n"), []byte("\n"))
 	}
 
-	text := string(data)
+	text := acceptVersion(string(data))
 	first := nextToken(text, 0)
 	body := first
 	if strings.HasPrefix(text[first:], "---") && first == lineStart(text, first) && skipSpace(text, first+3) > first+3 {
@@ -98,6 +98,19 @@ func prepare(data []byte) string {
 		head = text[:first] + "#" + text[first:line] + "--- " + text[line:body]
 	}
 	return head + string(joinSurrogates(data[body:]))
+}
+
+var version12 = regexp.MustCompile(`^(%YAML[ \t]+1\.)2\b`)
+
+// acceptVersion rewrites the directive %YAML 1.2, because the library accepts only 1.1. The
+// version changes no value, since [plainKind] decides on types.
+func acceptVersion(text string) string {
+	for at := nextToken(text, 0); strings.HasPrefix(text[at:], "%"); at = nextToken(text, lineEnd(text, at)) {
+		if version12.MatchString(text[at:]) {
+			return text[:at] + version12.ReplaceAllString(text[at:], "${1}1")
+		}
+	}
+	return text
 }
 
 func lineStart(text string, at int) int { return strings.LastIndexAny(text[:at], "\r\n") + 1 }

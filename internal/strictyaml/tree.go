@@ -8,9 +8,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A builder converts the library's nodes, and replaces each alias with the list or string that it
-// refers to (YAML 1.2.2 section 3.2.2.2). Aliases are supported because tools such as PyYAML emit
-// them for repeated lists. Any other alias is reported as a violation when its field is read.
+// A builder converts the library's nodes, and replaces each alias with the mapping, list or string
+// that it refers to (YAML 1.2.2 section 3.2.2.2). Aliases are supported because tools such as PyYAML
+// emit them for repeated values. Any other alias is reported as a violation when its field is read.
 type builder struct {
 	anchors       map[string]anchor // by name; the latest definition wins
 	expandedBytes int               // total size of all expansions
@@ -86,7 +86,7 @@ func (b *builder) build(y *yaml.Node) (n node, size extent) {
 	}
 	if y.Anchor != "" {
 		n.properties++
-		if n.is(listKind, stringKind, timeKind) { // PyYAML uses an alias for a repeated time
+		if n.is(mappingKind, listKind, stringKind, timeKind) { // PyYAML uses an alias for a repeated time
 			b.anchors[y.Anchor] = anchor{node: n, size: size}
 		}
 	}

@@ -48,3 +48,29 @@ func TestSurrogatePairsInJSON(t *testing.T) {
 	t.Parallel()
 	expect.Equal(t, "JSON", asJSON(`{"m": {"a": "\ud83d\ude00 \\ud83d\\ude00"}}`), `{"a":"😀 \\ud83d\\ude00"}`)
 }
+
+func TestAliasForMapping(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"m:\n  a: &x\n    k: v\n  b: *x\n":    `{"a":{"k":"v"},"b":{"k":"v"}}`,
+		"m: {a: [&x {k: v}, *x]}":             `{"a":[{"k":"v"},{"k":"v"}]}`,
+		"m: {a: &x {}, b: &y {k: *x}, c: *y}": `{"a":{},"b":{"k":{}},"c":{"k":{}}}`,
+		"m: &x {a: *x}":                       "",
+		"m: {a: &x {k: v}, b: {<<: *x}}":      "",
+		"m: {a: &x {k: v}, b: {*x : v}}":      "",
+	} {
+		t.Run(text, func(t *testing.T) { expect.Equal(t, "value", asJSON(text), want) })
+	}
+}
+
+func TestVariableIsNotResolvedThroughAlias(t *testing.T) {
+	t.Parallel()
+	root := strictyaml.Parse([]byte("a: &x {one: {env: A}, list: [{env: A}]}\nb: *x\n")).Root()
+
+	for _, key := range []string{"one", "list"} {
+		root.Map("a").ResolveEnv(key, func(strictyaml.Position, string) string { return "set" })
+	}
+
+	expect.Equal(t, "anchor", root.Map("a").JSON(), `{"list":["set"],"one":"set"}`)
+	expect.Equal(t, "alias", root.Map("b").JSON(), `{"list":[{"env":"A"}],"one":{"env":"A"}}`)
+}

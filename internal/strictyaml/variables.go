@@ -13,12 +13,19 @@ type Resolver func(at Position, name string) string
 // resolver returns. A reference can be the key's whole value or, if the value is a list,
 // one of its items. Any other value is left unchanged, so an invalid value is still
 // rejected when the key is read. ResolveEnv returns the strings under key that are literals
-// rather than references.
+// rather than references. The replacements are visible only through m.
 func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 	value, ok := m.value(key)
 	if !ok {
 		return nil
 	}
+
+	// Change a copy, because a YAML alias may share the value with a key that does not allow
+	// variables.
+	shared := value
+	value = new(*shared)
+	value.items = slices.Clone(value.items)
+	m.entries[slices.IndexFunc(m.entries, func(e entry) bool { return e.value == shared })].value = value
 
 	replace := func(at Position, n *node) {
 		if n.kind == stringKind && !n.isBlock() {
@@ -35,9 +42,6 @@ func (m *Map) ResolveEnv(key string, resolve Resolver) (literals []StringItem) {
 		return literals
 	}
 
-	// Copy the list, because a YAML alias may share it with a key that does not allow
-	// variables.
-	value.items = slices.Clone(value.items)
 	for _, e := range m.list(key) {
 		replace(e.at, e.node)
 	}
