@@ -71,6 +71,6 @@ func (d *Document) EqualExceptSecrets(other *Document, id string) bool {
 	}
 
 	return slices.EqualFunc(d.contents.entries, other.contents.entries, func(a, b *fileEntry) bool {
-		return a.rejected == b.rejected && a.issuer == b.issuer && reflect.DeepEqual(settings(a), settings(b))
+		return a.rejected == b.rejected && reflect.DeepEqual(a.issuer, b.issuer) && reflect.DeepEqual(settings(a), settings(b))
 	})
 }

@@ -17,7 +17,7 @@ const (
 	reloadGCPercent = 15
 	// firstGCPercent is the same for the first load, which has no old clients. It stays below the
 	// peak of a reload with far fewer collections.
-	firstGCPercent = 100
+	firstGCPercent = 50
 )
 
 // gcMu is held while GOGC is lowered, because the setting applies to the whole process.

@@ -81,15 +81,23 @@ func (r *Registry) lookupIssuer(f *file, name string) (issuer Issuer, problem, r
 	return issuer, "", ""
 }
 
+// updateIssuerHints indexes the issuers, because thousands of rules may each need a remedy.
+func (r *Registry) updateIssuerHints() {
+	r.issuerHints = map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(r.issuers)) { // sorted to keep the message deterministic
+		issuer, _ := r.issuers[name][0].entry.(Issuer)
+		for _, hint := range []string{strings.ToLower(name), strings.ToLower(issuer.URL)} {
+			r.issuerHints[hint] = cmp.Or(r.issuerHints[hint], name)
+		}
+	}
+}
+
 // issuerRemedy returns advice for fixing a reference to an unknown issuer. If name is the
 // URL of a known issuer, or differs from that issuer's name only in case, the advice
 // suggests that issuer.
 func (r *Registry) issuerRemedy(name string) string {
-	for _, other := range slices.Sorted(maps.Keys(r.issuers)) { // sorted to keep the message deterministic
-		issuer, _ := r.issuers[other][0].entry.(Issuer)
-		if issuer.URL == name || strings.EqualFold(other, name) {
-			return "use the issuer's name, " + other
-		}
+	if other := r.issuerHints[strings.ToLower(name)]; other != "" {
+		return "use the issuer's name, " + other
 	}
 	if !issuerNamePattern.MatchString(name) {
 		return "use a name from the issuers list"

@@ -135,7 +135,12 @@ func (s *snapshot) lookup(id string) *Client {
 	if s.wider != nil && s.wider.client.ID == id {
 		return s.wider.client
 	}
-	return s.knownClients[id]
+
+	c := s.knownClients[id]
+	if c == rejectedClient {
+		return &Client{ID: id, Rejected: true}
+	}
+	return c
 }
 
 // addIssuer adds an issuer to a copy of a snapshot, without modifying the original.
