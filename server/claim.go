@@ -37,9 +37,7 @@ func (c *redisClaim) await(ctx context.Context, foreign func() ([]redisstate.Rep
 		}
 
 		for _, r := range reports {
-			expiry := time.Now().Add(redisstate.ReportTTL - r.Age)
-			// A replica that has yet to load its keys may turn out to share them.
-			if len(r.AccessKIDs()) > 0 && expiry.After(until) {
+			if expiry := time.Now().Add(redisstate.ReportTTL - r.Age); expiry.After(until) {
 				until = expiry
 			}
 		}

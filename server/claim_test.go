@@ -31,7 +31,6 @@ func TestClaimWaitsForTheOtherDeployment(t *testing.T) {
 		"the other stops":       {"rr", round + ttl},
 		"the other restarts":    {"r...r", 4*round + ttl},
 		"the other has crashed": {"o", round},
-		"its keys are shared":   {"kk", 2 * round},
 		"Redis fails later":     {"r" + strings.Repeat("e", 30), 30*round + ttl},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -43,8 +42,6 @@ func TestClaimWaitsForTheOtherDeployment(t *testing.T) {
 						return []redisstate.Report{{JWKS: []string{"kid"}}}, nil
 					case 'o': // old
 						return []redisstate.Report{{JWKS: []string{"kid"}, Age: ttl - round}}, nil
-					case 'k': // its keys are not loaded
-						return []redisstate.Report{{}}, nil
 					case 'e':
 						return nil, errors.New("no response")
 					}

@@ -28,13 +28,13 @@ func (s *service) runReports(ctx context.Context) error {
 			Roster:   digester.Roster(),
 		}
 	}
-	return s.shared.Replicas.Reporter().Run(ctx, current, s.clientsLoaded)
+	return s.shared.Replicas.Reporter().Run(ctx, current, s.reportDue)
 }
 
 // reportSoon asks for a report, because a command may be waiting for one.
 func (s *service) reportSoon() {
 	select {
-	case s.clientsLoaded <- struct{}{}:
+	case s.reportDue <- struct{}{}:
 	default: // one is already due
 	}
 }

@@ -17,7 +17,7 @@ func TestForeignNeedsAnotherIssuerAndOtherKeys(t *testing.T) {
 		needsKIDs, foreign bool
 	}{
 		"another deployment": {redisstate.Report{Issuer: other, Rings: ring("x")}, true, true},
-		"no keys yet":        {redisstate.Report{Issuer: other, Rings: ring()}, true, true},
+		"no keys yet":        {redisstate.Report{Issuer: other, Rings: ring()}, false, false},
 		"new issuer URL":     {redisstate.Report{Issuer: other, Rings: ring("x", "b")}, true, false},
 		"only cached keys":   {redisstate.Report{Issuer: other, JWKS: []string{"a"}}, true, false},
 		"replaced keys":      {redisstate.Report{Issuer: own, Rings: ring("x")}, false, false},
@@ -41,4 +41,18 @@ func TestForeignNeedsAnotherIssuerAndOtherKeys(t *testing.T) {
 			expect.Equal(t, "asked for the kids", asked, c.needsKIDs)
 		})
 	}
+}
+
+func TestDeploymentThatAlreadyReportsIsNotRefused(t *testing.T) {
+	t.Parallel()
+	f := newReportFixture(t)
+	storeReport(t, f.replicas.Reporter(), redisstate.Report{Issuer: "https://other", JWKS: []string{"x"}})
+	storeReport(t, f.replicas.Reporter(), redisstate.Report{JWKS: []string{"a"}}) // of 0.22.0
+
+	foreign, err := f.replicas.Foreign(t.Context(), "https://own", func() []string { return []string{"a"} })
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	expect.Equal(t, "foreign reports", len(foreign), 0)
 }
