@@ -200,7 +200,9 @@ func TestGoneDocumentIsFetchedAgainSoon(t *testing.T) {
 	_ = verify(newKeyPair(t, "2")) // waits for the fetch
 	clock.Advance(time.Minute)
 
-	testutil.PollUntil(t, time.Minute, "the key is withdrawn", func() bool { return verify(key) != nil })
+	if verify(key) == nil {
+		t.Error("the first token after the minute was accepted")
+	}
 }
 
 // The outage's warning says that the cached keys are in use, so it must not be the last word.
