@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"signet/config"
+	"signet/internal/envvar"
 	"signet/server/connect"
 	"signet/vaultkeys/revocationlog"
 	"signet/vaultkeys/vaultapi"
@@ -81,6 +82,10 @@ func isRefusal(err error) bool {
 
 // LogRemedy says what to do after err kept a command from writing the revocation log.
 func LogRemedy(cfg *config.Config, err error) string {
+	if errors.Is(err, ErrOtherVault) {
+		return "run the command again without " + envvar.VaultAddr.String() + " and " + envvar.VaultNamespace.String() +
+			", or with a copy of the file that names that Vault"
+	}
 	if errors.Is(err, errNoLogLogin) {
 		return "run the command again on a Signet host as root, or with a token that has the rule for the log in the policy " +
 			cfg.Name.KeyOperator() + "; after an upgrade, first run `signet vault init`"
