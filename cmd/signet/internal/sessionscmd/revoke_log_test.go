@@ -71,6 +71,25 @@ func TestRevokeTakesEffectButFailsWithoutRedis(t *testing.T) {
 	expect.Equal(t, "entries in the log at the end", f.logged(), 3)
 }
 
+func TestRevokeChecksTheNameDuringAnOutage(t *testing.T) {
+	for name, fail := range map[string]func(*sessionsFixture){
+		"Vault": func(f *sessionsFixture) { f.vault.Seal(true) },
+		"Redis": func(f *sessionsFixture) { f.redis.Close() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newSessionsFixture(t)
+			f.login("user:alice", "login", "")
+			fail(f)
+
+			_, stderr := f.sessions(clitest.ExitFailed, "revoke", "--yes", "--subject=alice")
+
+			if !regexp.MustCompile(`including any prefix|spelling was not checked`).MatchString(stderr) {
+				t.Errorf("the error does not doubt the name:\n%s", stderr)
+			}
+		})
+	}
+}
+
 func TestRevokeChoosesItsVaultLogin(t *testing.T) {
 	for name, c := range map[string]struct {
 		token, denied string
