@@ -22,6 +22,7 @@ var listTests = map[string]func(*fixture){
 	"ListReturnsAllFields":          listReturnsAllFields,
 	"ListSkipsRevokedSessions":      listSkipsRevoked,
 	"ListSkipsForgedScores":         listSkipsForgedScores,
+	"CountActive":                   countActive,
 }
 
 // listAllPages returns every page of the given owner's sessions.
@@ -231,4 +232,50 @@ func listSkipsForgedScores(f *fixture) {
 			}
 		}
 	}
+}
+
+func countActive(f *fixture) {
+	want := map[string]*refresh.Count{}
+	newClient := func(name string, sessions int) (id string, newest refresh.Session) {
+		session := newSession()
+		session.ClientID = f.uniqueName(name)
+		for range sessions {
+			_, newest = f.createAs(f.t, session)
+		}
+		want[session.ClientID] = &refresh.Count{Sessions: sessions, LastUsedAt: newest.LastUsedAt}
+		return session.ClientID, newest
+	}
+	addEntry := func(clientID, sid string) {
+		entry := redis.Z{Member: sid, Score: float64(f.serverNow().Add(-2 * time.Minute).UnixMilli())}
+		f.must(f.harness.Redis.ZAdd(f.ctx(), clientIndex(clientID), entry).Err())
+	}
+
+	idle, _ := newClient("idle", 0)
+	busy, busySession := newClient("busy", 3)
+	untidy, _ := newClient("untidy", 2)
+	addEntry(untidy, refresh.NewFamily().SID()) // an orphan
+	addEntry(untidy, busySession.SID)
+	suspended, _ := newClient("suspended", 1)
+	want[suspended] = &refresh.Count{}
+	revoked, revokedSession := newClient("revoked", 1)
+	_, err := f.store.Revoke(f.ctx(), revokedSession.SID, refresh.Owner{})
+	f.must(err)
+	want[revoked] = &refresh.Count{}
+	large, _ := newClient("large", 0)
+	for range refresh.DefaultLimit {
+		addEntry(large, refresh.NewFamily().SID())
+	}
+	delete(want, large)
+	f.configure(func(c *refresh.Config) {
+		c.Limit = func(s refresh.Session) refresh.Session {
+			s.Suspended = s.ClientID == suspended
+			return s
+		}
+	})
+
+	got, err := f.store.CountActive(f.ctx(), []string{idle, busy, large, untidy, suspended, revoked})
+	f.must(err)
+
+	expect.Equal(f.t, "counts", got, want)
+	expect.Equal(f.t, "entries left without the orphan", f.harness.Redis.ZCard(f.ctx(), clientIndex(untidy)).Val(), 3)
 }

@@ -108,6 +108,10 @@ func runSessionOperations(ctx context.Context, client redis.UniversalClient) err
 	collect("list", err)
 	_, err = store.CountStarted(ctx, clientID, time.Now().Add(-time.Hour))
 	collect("count", err)
+	_, err = store.CountActive(ctx, []string{clientID, "a", "b", "c"}) // in different slots
+	collect("count the sessions of several clients", err)
+	_, err = store.CountStartedEach(ctx, map[string]time.Time{clientID: {}, "a": {}, "b": {}, "c": {}})
+	collect("count the logins of several clients", err)
 	_, err = store.RevokeToken(ctx, token, clientID, false)
 	collect("revoke a token", err)
 

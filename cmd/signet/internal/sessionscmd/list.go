@@ -119,17 +119,24 @@ func (s *sessionManager) count(ctx context.Context, format cli.Format) error {
 		cli.Warnf(s.cmd, "replicas reject this configuration:\n%v", rejection)
 	}
 
-	counts := []clientCount{}
-	for _, id := range clientIDs(registry) {
-		n, last, err := s.countOwner(ctx, refresh.Owner{ClientID: id})
-		if err != nil {
-			return err
+	ids := clientIDs(registry)
+	active, err := s.store.CountActive(ctx, ids)
+	if err != nil {
+		return s.wrapRedisError(err)
+	}
+	counts := make([]clientCount, len(ids))
+	for i, id := range ids {
+		count, small := active[id]
+		if !small {
+			count = &refresh.Count{}
+			if count.Sessions, count.LastUsedAt, err = s.countOwner(ctx, refresh.Owner{ClientID: id}); err != nil {
+				return err
+			}
 		}
-		quota, err := s.readQuota(ctx, registry, id) // after counting, which prunes the index
-		if err != nil {
-			return err
-		}
-		counts = append(counts, clientCount{ClientID: id, Sessions: n, LastUsedAt: last.UTC().Truncate(time.Second), Quota: quota})
+		counts[i] = clientCount{ClientID: id, Sessions: count.Sessions, LastUsedAt: count.LastUsedAt.UTC().Truncate(time.Second)}
+	}
+	if err := s.addQuotas(ctx, registry, counts); err != nil { // after counting, which prunes the indexes
+		return err
 	}
 
 	result := struct {
@@ -138,17 +145,24 @@ func (s *sessionManager) count(ctx context.Context, format cli.Format) error {
 	return format.Show(s.cmd, result, func(t cli.Table) { writeCounts(t, counts) })
 }
 
-func (s *sessionManager) readQuota(ctx context.Context, registry *clients.Registry, id string) (quotaUse, error) {
-	client, known := registry.Lookup(id)
-	if !known || client.SessionQuota == 0 {
-		return quotaUse{}, nil
-	}
+func (s *sessionManager) addQuotas(ctx context.Context, registry *clients.Registry, counts []clientCount) error {
 	defaults := s.cfg.ClientDefaults()
-	used, err := s.store.CountStarted(ctx, id, time.Now().Add(-defaults.SessionFor(client).QuotaPeriod))
-	if err != nil {
-		return quotaUse{}, s.wrapRedisError(err)
+	periodStarts := map[string]time.Time{}
+	for i := range counts {
+		if client, known := registry.Lookup(counts[i].ClientID); known && client.SessionQuota > 0 {
+			counts[i].Quota.Limit = client.SessionQuota
+			periodStarts[client.ID] = time.Now().Add(-defaults.SessionFor(client).QuotaPeriod)
+		}
 	}
-	return quotaUse{Used: used, Limit: client.SessionQuota}, nil
+
+	started, err := s.store.CountStartedEach(ctx, periodStarts)
+	if err != nil {
+		return s.wrapRedisError(err)
+	}
+	for i := range counts {
+		counts[i].Quota.Used = started[counts[i].ClientID]
+	}
+	return nil
 }
 
 // writeCounts has a column for quotas only if a client has one.
@@ -173,17 +187,15 @@ func writeCounts(t cli.Table, counts []clientCount) {
 // is zero if there are no sessions.
 func (s *sessionManager) countOwner(ctx context.Context, o refresh.Owner) (n int, last time.Time, err error) {
 	progress := cli.Progress{Out: s.cmd.ErrOrStderr()}
+	var count refresh.Count
 	err = s.eachPage(ctx, o, func(page []refresh.Session) bool {
-		n += len(page)
 		for i := range page {
-			if page[i].LastUsedAt.After(last) {
-				last = page[i].LastUsedAt
-			}
+			count.Add(&page[i])
 		}
-		progress.Printf("counting sessions %s: %d", describeOwner(o), n)
+		progress.Printf("counting sessions %s: %d", describeOwner(o), count.Sessions)
 		return true
 	})
-	return n, last, err
+	return count.Sessions, count.LastUsedAt, err
 }
 
 // list prints up to limit sessions. Zero means no limit.
