@@ -178,7 +178,7 @@ vulnerabilities: ## run govulncheck on the main module, without its tests, again
 
 ##@ Benchmarks
 
-bench: build devstack ## benchmark tokens, logouts, algorithms, sessions and the audit (about 20 minutes; ARGS=-h for options)
+bench: build devstack ## benchmark tokens, logins, logouts, algorithms, sessions and the audit (about 25 minutes; ARGS=-h for options)
 	$(STATIC) $(GO) build -o bin/bench ./integration/tools/bench && bin/bench $(ARGS)
 
 bench-quick: build devstack ## benchmark only tokens and logouts, for two minutes, without enforcing most performance targets

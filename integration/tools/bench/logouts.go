@@ -90,7 +90,7 @@ func benchLogouts(ctx context.Context, s *stack, cfg tokenConfig, progress io.Wr
 func (s *stack) measureLogouts(ctx context.Context, addrs []string, callers int, duration time.Duration) (round, error) {
 	warmup := duration / 5
 	const spare = 3 // for each caller's first and last requests, and for rounding
-	tokens, err := s.logIn(ctx, callers*(int((warmup+duration)/logoutInterval)+logoutBurst+spare))
+	tokens, err := s.logIn(ctx, addrs[0], callers*(int((warmup+duration)/logoutInterval)+logoutBurst+spare), "refresh_token")
 	if err != nil {
 		return round{}, fmt.Errorf("creating sessions: %w", err)
 	}
@@ -135,14 +135,15 @@ func (s *stack) measureLogouts(ctx context.Context, addrs []string, callers int,
 	return r, s.clearLogs()
 }
 
-// logIn creates n sessions, each for another user, and returns their refresh tokens.
-func (s *stack) logIn(ctx context.Context, n int) (tokens []string, err error) {
+// logIn creates n sessions at the replica at addr, each for another user. It returns the named
+// member of each response, which is access_token or refresh_token.
+func (s *stack) logIn(ctx context.Context, addr string, n int, member string) (tokens []string, err error) {
 	var logins []map[string]any
 	for i := range n {
 		logins = append(logins, map[string]any{"subject": subjectName(i), "refresh": true})
 	}
 	for list := range slices.Chunk(logins, batchSize) {
-		body, err := loadgen.Once(ctx, s.host("SIGNET_URL"), s.signetRequest("/v1/tokens", map[string]any{"tokens": list}))
+		body, err := sendList(ctx, addr, s.signetRequest("/v1/tokens", map[string]any{"tokens": list}))
 		if err != nil {
 			return nil, err
 		}
@@ -151,7 +152,7 @@ func (s *stack) logIn(ctx context.Context, n int) (tokens []string, err error) {
 			return nil, fmt.Errorf("%w: want %d tokens in %.300s", errBadResponse, len(list), body)
 		}
 		for _, item := range resp.Tokens {
-			token, err := findString(item, "refresh_token")
+			token, err := findString(item, member)
 			if err != nil {
 				return nil, err
 			}
@@ -159,6 +160,19 @@ func (s *stack) logIn(ctx context.Context, n int) (tokens []string, err error) {
 		}
 	}
 	return tokens, nil
+}
+
+// sendList is like [loadgen.Once] for a list of logins. It repeats the request a few times while an
+// item has status 503, so that a moment's overload does not end a long setup.
+func sendList(ctx context.Context, addr string, request []byte) (body []byte, err error) {
+	const attempts = 10
+	for range attempts {
+		body, err = loadgen.Once(ctx, addr, request)
+		if !bytes.Contains(body, []byte(`"status":503`)) {
+			break
+		}
+	}
+	return body, err
 }
 
 func (s *stack) requestsWithTokens(path string, tokens []string) (requests [][]byte) {

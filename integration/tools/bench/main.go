@@ -46,12 +46,13 @@ func main() {
 var errMissed = errors.New("a performance target was missed")
 
 type options struct {
-	only     string // a single section to run, or empty for all
-	tokens   tokenConfig
-	sessions int
-	auditMB  int
-	sample   time.Duration // of the logs in the month section
-	jsonPath string        // optional output file
+	only       string // a single section to run, or empty for all
+	tokens     tokenConfig
+	liveTokens int // in the requests section
+	sessions   int
+	auditMB    int
+	sample     time.Duration // of the logs in the month section
+	jsonPath   string        // optional output file
 }
 
 // includes reports whether to run a section. The logouts are also part of the tokens section,
@@ -65,6 +66,7 @@ const help = `Usage: bench [flags]
 Examples: make bench ARGS='-only tokens -json bench.json'
           make bench ARGS='-only tokens -connections 1,32,128 -rounds 15'
           make bench ARGS='-only logouts'
+          make bench ARGS='-only requests'
           make bench ARGS='-only algorithms'
           make bench ARGS='-only mtls'
           make bench ARGS='-only sessions -sessions 1000000'
@@ -79,6 +81,10 @@ The output compares Signet with several baselines. Its rows include:
   JWK set                   GET /.well-known/jwks.json
   static handler            the JWKS, served by a bare Go server
   list of 1,000             POST /v1/tokens for 1,000 users
+  login                     POST /v1/tokens, which starts a new user's session
+  exchange of an ID token   a new user's RS256 ID token for an access token
+  login with an ID token    the same exchange, which also starts a session
+  ..., 1000 tokens          checks that many sessions' tokens in turn
   ..., workload token       client authenticates with a workload token
   ..., private_key_jwt      client authenticates with its own key
   ..., TLS                  client authenticates with a secret over TLS
@@ -95,10 +101,10 @@ The exit code is 3 if a performance target was missed.`
 
 func defaultOptions(quick bool) (o options, connections string) {
 	if quick {
-		o = options{sessions: 10_000, auditMB: 100, sample: 6 * time.Minute, tokens: tokenConfig{rounds: 2, duration: time.Second}}
+		o = options{liveTokens: 10_000, sessions: 10_000, auditMB: 100, sample: 6 * time.Minute, tokens: tokenConfig{rounds: 2, duration: time.Second}}
 		return o, "1,128,512"
 	}
-	o = options{sessions: 200_000, auditMB: 1024, sample: time.Hour, tokens: tokenConfig{rounds: 5, duration: 1700 * time.Millisecond}}
+	o = options{liveTokens: 200_000, sessions: 200_000, auditMB: 1024, sample: time.Hour, tokens: tokenConfig{rounds: 5, duration: 1700 * time.Millisecond}}
 	return o, "1,8,32,128,512"
 }
 
@@ -110,11 +116,12 @@ func newFlags(o *options, connections *string, progress io.Writer) *flag.FlagSet
 		_, _ = fmt.Fprintln(progress, help)
 		flags.PrintDefaults()
 	}
-	flags.StringVar(&o.only, "only", "", "run one section: tokens (with logouts), logouts, algorithms, mtls, simulated (a 16-core Vault), audit (batched logs, against jq), month (a shared Vault's logs) or sessions (Redis)")
+	flags.StringVar(&o.only, "only", "", "run one section: tokens (with logouts), logouts, requests (logins, exchanges and checks), algorithms, mtls, simulated (a 16-core Vault), audit (batched logs, against jq), month (a shared Vault's logs) or sessions (Redis)")
 	flags.BoolVar(&o.tokens.quick, "quick", false, "run fewer, shorter rounds and do not enforce most targets (use -quick -h to see the resulting defaults)")
 	flags.StringVar(connections, "connections", *connections, "comma-separated connection counts for the tokens section; targets are defined for 1, 32, 128 and 512")
 	flags.IntVar(&o.tokens.rounds, "rounds", o.tokens.rounds, "number of interleaved rounds per measurement; the median is reported")
 	flags.DurationVar(&o.tokens.duration, "duration", o.tokens.duration, "duration of each round (doubled for slow requests); a warm-up adds another 20%")
+	flags.IntVar(&o.liveTokens, "live-tokens", o.liveTokens, "number of live tokens that the requests section verifies in turn")
 	flags.IntVar(&o.sessions, "sessions", o.sessions, "number of sessions to store in the sessions section; storing 1,000,000 takes several minutes and 1 GB of memory")
 	flags.IntVar(&o.auditMB, "audit-mb", o.auditMB, "size in MB of the log that the audit section writes to $TMPDIR (issuance records take about 1.2 times that size in addition); with a small log, startup time dominates the results")
 	flags.DurationVar(&o.sample, "sample", o.sample, "time covered by the logs that the month section writes to $TMPDIR and extrapolates from")
@@ -146,10 +153,12 @@ func parseOptions(args []string, progress io.Writer) (options, error) {
 	switch {
 	case flags.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", flags.Arg(0))
-	case !slices.Contains([]string{"", "tokens", "logouts", "algorithms", "mtls", "simulated", "audit", "month", "sessions"}, o.only):
-		return o, errors.New("-only must be tokens, logouts, algorithms, mtls, simulated, audit, month or sessions")
+	case !slices.Contains([]string{"", "tokens", "logouts", "requests", "algorithms", "mtls", "simulated", "audit", "month", "sessions"}, o.only):
+		return o, errors.New("-only must be tokens, logouts, requests, algorithms, mtls, simulated, audit, month or sessions")
 	case o.tokens.rounds < 1 || o.tokens.duration < 100*time.Millisecond:
 		return o, errors.New("-rounds must be at least 1 and -duration at least 100ms")
+	case o.liveTokens <= fewLiveTokens:
+		return o, fmt.Errorf("-live-tokens must be more than %d", fewLiveTokens)
 	case o.sample < time.Minute:
 		return o, errors.New("-sample must be at least 1m")
 	case o.auditMB < 1 || o.sessions < minSessions:
@@ -172,6 +181,7 @@ func checkWritable(path string) error {
 type results struct {
 	Tokens   *tokenResult  `json:"tokens,omitempty"`
 	Logouts  *logoutResult `json:"logouts,omitempty"`
+	Requests *tokenResult  `json:"requests,omitempty"`
 	Sessions []sessionStat `json:"sessions,omitempty"`
 	Audit    *auditResult  `json:"audit,omitempty"`
 	Month    *monthResult  `json:"month,omitempty"`
@@ -253,6 +263,12 @@ func (r *results) measureOnStack(ctx context.Context, o options, progress io.Wri
 			return err
 		}
 	}
+	// This section comes last, because its sessions and long token lifetimes stay in Redis.
+	if o.includes("requests") {
+		if r.Requests, err = benchRequests(ctx, stack, o, progress); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -263,6 +279,12 @@ func (r *results) print(out io.Writer) error {
 	}
 	if r.Logouts != nil {
 		missed = append(missed, r.Logouts.print(out))
+	}
+	if r.Requests != nil {
+		if r.Tokens != nil {
+			_, _ = fmt.Fprintln(out)
+		}
+		missed = append(missed, r.Requests.print(out))
 	}
 	if r.Audit != nil {
 		missed = append(missed, r.Audit.print(out))

@@ -25,6 +25,9 @@ type replica struct {
 // into an additional replica's configuration.
 var replacedSettings = regexp.MustCompile(`(?m)^(listen|ops|keeper|audit): .*\n`)
 
+// chartMemoryLimit is the Go memory limit that Signet chooses in the Helm chart's 256 MiB.
+const chartMemoryLimit = "204MiB"
+
 // startReplica starts a replica and waits until it is ready. The edits are pairs of old and
 // new strings, as for [strings.NewReplacer], and are applied to the replica's
 // configuration. The caller must stop the replica.
@@ -46,6 +49,7 @@ func (s *stack) startReplica(ctx context.Context, name string, edits ...string) 
 		return nil, fmt.Errorf("writing the replica's configuration: %w", err)
 	}
 	r.cmd = exec.Command("bin/signet", "serve", "--config", path) //nolint:noctx // terminated by stop
+	r.cmd.Env = append(os.Environ(), "GOMEMLIMIT="+chartMemoryLimit)
 	if r.wait, err = subprocess.Start(r.cmd); err != nil {
 		return nil, fmt.Errorf("starting the %s replica: %w", name, err)
 	}
@@ -57,6 +61,13 @@ func (s *stack) startReplica(ctx context.Context, name string, edits ...string) 
 		}
 	}
 	return r, nil
+}
+
+// series returns a series that sends r the requests from next. Each response must contain marker once.
+func (r *replica) series(marker string, next func() ([]byte, error)) series {
+	ser := newSeries(r.public, next, marker, 1)
+	ser.ops, ser.pid = r.ops, r.cmd.Process.Pid
+	return ser
 }
 
 func (r *replica) stop() {

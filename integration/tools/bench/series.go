@@ -116,6 +116,7 @@ type series struct {
 	// time are reported per signature or document.
 	perResponse int
 	newCaller   func() loadgen.Caller
+	supply      *supply // the source of the callers' requests, if they are prepared before each round
 	// slow doubles the duration of each round. It is set for series that produce so few
 	// responses that one more or one fewer would skew the rate.
 	slow      bool
@@ -124,8 +125,10 @@ type series struct {
 
 // These markers occur once per signature or token in a response.
 const (
-	signatureMarker   = `"signature":"vault:v1:`
-	accessTokenMarker = `"access_token":"eyJ`
+	signatureMarker    = `"signature":"vault:v1:`
+	accessTokenMarker  = `"access_token":"eyJ`
+	refreshTokenMarker = `"refresh_token":"`
+	emptyBodyMarker    = "" // bytes.Count(body, "") is 1 only if the body is empty
 )
 
 // allSeries returns the series by name. It omits seriesIntrospect and seriesVerify, which
@@ -198,14 +201,15 @@ func (s *stack) tokenSeries(ctx context.Context, name string) (series, error) {
 		return series{}, err
 	}
 	if name == seriesVerify {
-		// Without the path parameter, Signet would respond with a 204, and loadgen accepts
-		// only a 200.
-		const target = "GET /v1/verify?audience=https%3A%2F%2Fapi.example.com&path=/"
-		request := rawRequest(target, signet, "Authorization: Bearer "+string(token), "")
-		const emptyBody = "" // bytes.Count(body, "") is 1 only if the body is empty
-		return newFixedSeries(signet, request, emptyBody, 1), nil
+		return newFixedSeries(signet, verifyRequest(signet, string(token)), emptyBodyMarker, 1), nil
 	}
 	return newFixedSeries(signet, s.signetRequest("/oauth2/introspect", url.Values{"token": {string(token)}}), `"active":true`, 1), nil
+}
+
+func verifyRequest(host, token string) []byte {
+	// Without the path parameter, Signet would respond with a 204, and loadgen accepts only a 200.
+	const target = "GET /v1/verify?audience=https%3A%2F%2Fapi.example.com&path=/"
+	return rawRequest(target, host, "Authorization: Bearer "+token, "")
 }
 
 // signBody returns the body of a request for n signatures, using the same parameters as
@@ -239,15 +243,20 @@ func signBody(algorithm signer.Algorithm, n int) map[string]any {
 	return body
 }
 
-// newFixedSeries returns a series that always sends the same request. Each response must
-// contain marker exactly perResponse times.
+// newFixedSeries is like newSeries, but always sends the same request.
 func newFixedSeries(addr string, request []byte, marker string, perResponse int) series {
+	return newSeries(addr, func() ([]byte, error) { return request, nil }, marker, perResponse)
+}
+
+// newSeries returns a series whose callers all take their requests from next. Each response must
+// contain marker exactly perResponse times.
+func newSeries(addr string, next func() ([]byte, error), marker string, perResponse int) series {
 	newCaller := func() loadgen.Caller {
 		return func(resp []byte) ([]byte, error) {
 			if resp != nil && bytes.Count(resp, []byte(marker)) != perResponse {
 				return nil, fmt.Errorf("%w: want %s to occur %d times in %.300s", errBadResponse, marker, perResponse, resp)
 			}
-			return request, nil
+			return next()
 		}
 	}
 	return series{addr: addr, perResponse: perResponse, newCaller: newCaller}

@@ -9,8 +9,6 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -27,10 +25,9 @@ const (
 )
 
 const (
-	manyRefreshes    = 1_000 // how many times one session is refreshed to measure its growth
-	sampledSessions  = 500   // how many sessions are listed, refreshed and logged out
-	concurrentLogins = 16
-	clientID         = "webshop1" // the client that owns every session
+	manyRefreshes   = 1_000      // how many times one session is refreshed to measure its growth
+	sampledSessions = 500        // how many sessions are listed, refreshed and logged out
+	clientID        = "webshop1" // the client that owns every session
 )
 
 // A sessionStat is a row in the table of session results.
@@ -74,7 +71,7 @@ func benchSessions(ctx context.Context, addr string, n int, progress io.Writer) 
 	if err != nil {
 		return nil, err
 	}
-	if err := b.createSessions(ctx); err != nil {
+	if err := inParallel(ctx, n, b.createSession); err != nil {
 		return nil, err
 	}
 	after, err := b.usedMemory(ctx)
@@ -119,32 +116,8 @@ func (b *sessionBench) usedMemory(ctx context.Context) (bytes float64, err error
 // subjectName returns the subject of the ith session. Each subject has one session.
 func subjectName(i int) string { return fmt.Sprintf("user:%016d", i) }
 
-// createSessions creates b.n sessions. It uses Signet's own session store, so that the data
-// in Redis is the same as in production.
-func (b *sessionBench) createSessions(ctx context.Context) error {
-	var created atomic.Int64
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var workers sync.WaitGroup
-	for range concurrentLogins {
-		workers.Go(func() {
-			for ctx.Err() == nil {
-				i := int(created.Add(1)) - 1
-				if i >= b.n {
-					return
-				}
-				if err := b.createSession(ctx, i); err != nil {
-					cancel(err)
-					return
-				}
-			}
-		})
-	}
-	workers.Wait()
-	return context.Cause(ctx)
-}
-
-// createSession creates the ith session, with fields of typical length.
+// createSession creates the ith session, with fields of typical length. It uses Signet's own
+// session store, so that the data in Redis is the same as in production.
 func (b *sessionBench) createSession(ctx context.Context, i int) error {
 	family := refresh.NewFamily()
 	token, session, err := b.store.Create(ctx, family, refresh.Session{

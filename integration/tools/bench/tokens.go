@@ -111,11 +111,11 @@ func benchTokens(ctx context.Context, s *stack, o options, progress io.Writer) (
 		defer sim.stop()
 		sim.addSeries(b.series)
 	}
-	return b.run(ctx, plan(o))
+	return b.run(ctx, plan(o), targets)
 }
 
 // run measures all groups and evaluates the targets.
-func (b *tokenBench) run(ctx context.Context, groups []group) (*tokenResult, error) {
+func (b *tokenBench) run(ctx context.Context, groups []group, targets []target) (*tokenResult, error) {
 	r := &tokenResult{CPUs: runtime.NumCPU(), Go: runtime.Version(), Quick: b.quick, Note: b.processes.note}
 	for i, g := range groups {
 		if err := b.measureGroup(ctx, g); err != nil {
@@ -144,6 +144,9 @@ func (b *tokenBench) measureGroup(ctx context.Context, g group) (err error) {
 			g.members[0].series, len(g.members)-1, g.members[0].connections, i+1, b.rounds)
 		for _, m := range g.members {
 			r, err := b.measure(ctx, m)
+			for errors.Is(err, errExhausted) { // the supply doubles each time
+				r, err = b.measure(ctx, m)
+			}
 			if err != nil {
 				return fmt.Errorf("%s at %d connections: %w", m.series, m.connections, err)
 			}
@@ -169,6 +172,11 @@ func (b *tokenBench) measure(ctx context.Context, m measurement) (round, error) 
 	if m.series == seriesIntrospect || m.series == seriesVerify {
 		var err error
 		if s, err = b.stack.tokenSeries(ctx, m.series); err != nil {
+			return round{}, err
+		}
+	}
+	if s.supply != nil {
+		if err := s.supply.refill(ctx); err != nil {
 			return round{}, err
 		}
 	}

@@ -88,7 +88,7 @@ func TestLongTokens(t *testing.T) {
 		progress:            io.Discard,
 	}
 
-	result, err := b.run(t.Context(), append(tokenGroups(b.levels), comparisonGroup(false)))
+	result, err := b.run(t.Context(), append(tokenGroups(b.levels), comparisonGroup(false)), targets)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,10 +264,16 @@ func TestSeriesAreDocumentedAndTargetsAreMeasured(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	checkPlan(t, plan(o), targets)
+	checkPlan(t, []group{requestGroup(o.liveTokens)}, requestTargets(o.liveTokens))
+}
+
+func checkPlan(t *testing.T, groups []group, targets []target) {
+	t.Helper()
 	page := string(testutil.ReadFile(t, "../../../docs/operate/sizing.md"))
 
 	measured := map[measurement]bool{}
-	for _, group := range plan(o) {
+	for _, group := range groups {
 		for _, m := range group.members {
 			if measured[m] {
 				t.Errorf("%v is measured twice", m)
