@@ -65,10 +65,7 @@ func parse(data []byte) (root *node, failure *syntaxError) {
 		}
 	}
 
-	if root == nil {
-		return nil, nil
-	}
-	return root, checkAmbiguous(text, root)
+	return root, nil
 }
 
 // prepare returns a text with the same values on the same lines as data, in the form that the
