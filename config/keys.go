@@ -95,7 +95,6 @@ func checkTransitName(m *strictyaml.Map, key, name string) {
 
 func (l *loader) keys(m *strictyaml.Map, issuer string) Keys {
 	m.RejectNull("revoked_kids")
-	m.RejectUnknown("require_revoked_list", replacedByLog)
 	k := Keys{
 		RefreshInterval: m.Duration("refresh_interval", strictyaml.DurationRange{Default: DefaultRefreshInterval, Min: 50 * time.Millisecond, Max: time.Hour}),
 		JWKSMaxAge:      m.Duration("jwks_max_age", strictyaml.DurationRange{Default: DefaultJWKSMaxAge, Min: time.Second, Max: 7 * 24 * time.Hour}),

@@ -94,7 +94,7 @@ func (c *Comparison) Agreement() (text string, partial bool) {
 func (c *Comparison) Gap() string {
 	switch {
 	case len(c.Replicas) == 0:
-		return "no replica reports to Redis (those of 0.21.0 never do)"
+		return "no replica reports to Redis"
 	case !c.complete:
 		return "reports have only just begun or have stopped, so a replica may be missing from " + c.Names()
 	}

@@ -44,7 +44,7 @@ func Parse(text string) (time.Duration, error) {
 }
 
 // Format formats d exactly and without trailing zero units, as in 24h or 1h30m. It is for
-// settings, files and JSON. It never uses days, which release 0.21.0 and scripts may not parse.
+// settings, files and JSON. It never uses days, which scripts may not parse.
 func Format(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {

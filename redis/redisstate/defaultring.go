@@ -13,7 +13,7 @@ import (
 // have published each ring.
 type DefaultRing struct{ namespace }
 
-// key uses the "seen:" prefix, which the ACL of 0.21.0 allows.
+// key uses the "seen:" prefix, which the Redis ACL allows.
 func (d *DefaultRing) key() string { return d.prefix + "seen:rings" }
 
 type storedRings struct {

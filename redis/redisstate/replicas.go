@@ -82,7 +82,7 @@ const (
 	ReportTTL = time.Minute
 )
 
-// Replicas holds the reports of the running replicas. Those of 0.21.0 do not report.
+// Replicas holds the reports of the running replicas.
 type Replicas struct {
 	namespace
 
@@ -93,7 +93,7 @@ type Replicas struct {
 // which is the time and the text of its report. The field "last" has the time of the latest report,
 // and "since" that of the first one after a silence. All times are Redis's.
 //
-// The key uses the "seen:" prefix, which the ACL of 0.21.0 allows.
+// The key uses the "seen:" prefix, which the Redis ACL allows.
 func (r *Replicas) key() string { return r.prefix + "seen:replicas" }
 
 func (r *Replicas) clientsKey(hash string) string { return r.key() + ":clients:" + hash }

@@ -88,7 +88,7 @@ func LogRemedy(cfg *config.Config, err error) string {
 	}
 	if errors.Is(err, errNoLogLogin) {
 		return "run the command again on a Signet host as root, or with a token that has the rule for the log in the policy " +
-			cfg.Name.KeyOperator() + "; after an upgrade, first run `signet vault init`"
+			cfg.Name.KeyOperator()
 	}
 	if remedy := revocationlog.Remedy(err); remedy != "" {
 		return remedy + ", and run this command again"

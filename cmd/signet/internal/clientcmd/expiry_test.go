@@ -147,7 +147,7 @@ func TestExpiredSecretIsNotInUse(t *testing.T) {
 	}
 }
 
-// Replicas of 0.21.0 read the entry during a rolling upgrade, and do not parse days.
+// Scripts that read the entry may not parse days.
 func TestDaysAreWrittenAsHours(t *testing.T) {
 	t.Parallel()
 	clitest.WantContains(t, runClient(t, clitest.ExitOK, "new", "--id", "x", "--ttl", "1d", "--absolute", "30d"), "ttl: 24h", "absolute: 720h")

@@ -31,7 +31,7 @@ func (k *keysSession) readLog(ctx context.Context, purpose intent, logger *slog.
 	case err == nil:
 		return head.KIDs(), nil
 	case vaultapi.DeniedByPolicy(err):
-		return nil, fmt.Errorf("%w; your token needs the log's rule in the %s policy (see deploy/vault/key-operator.hcl); after an upgrade, first run `signet vault init`",
+		return nil, fmt.Errorf("%w; your token needs the log's rule in the %s policy (see deploy/vault/key-operator.hcl)",
 			err, k.cfg.Name.KeyOperator())
 	case remedy != "":
 		return nil, fmt.Errorf("%w; %s", err, remedy)
