@@ -1,8 +1,20 @@
 package clients
 
 // This file finds each entry's text in a file that need not be valid YAML, so that a replica can
-// tell which entries an edit has touched. It reads no setting. A line of doubtful origin counts
-// toward the entry before it, because it may have been meant to restrict that entry.
+// tell which entries an edit has touched. The YAML parser cannot do that, because it returns nothing
+// for a file with a syntax error.
+//
+// When an edit breaks a file, an entry whose text has the same hash as before stays active, in the
+// version that the parser last accepted; see [file.keeps]. Any other entry stops, because the edit
+// may have been meant to restrict it. For the same reason, a line of doubtful origin counts toward
+// the entry before it.
+//
+// The patterns here therefore read no setting, and cannot grant anything new. If they give an entry
+// too many lines, a broken edit nearby stops that entry too. If they give it too few, the entry
+// keeps its last valid version until the file is repaired.
+//
+// [sumEntries] takes three steps: splitItems cuts the text into list items by their indentation,
+// joinUnnamed attaches each item without an ID or name to the one before it, and each item is hashed.
 
 import (
 	"crypto/sha256"

@@ -12,6 +12,11 @@ import (
 
 // A key can be revoked through either Redis or Vault, so neither may use up the time that the
 // other needs. Redis has a budget, and Vault's deadlines stand still while Redis is in use.
+//
+// An ordinary deadline would not do, because one step, such as revoking a ring, mixes requests to
+// both. If Redis hung for 10 seconds in a step that allows 15, Vault would have only 5, and a key
+// could stay valid in both stores although Vault was healthy. With [Operator.withVaultTimeout],
+// that step may take 25 seconds.
 
 // redisTimeout is the size of a redisBudget.
 const redisTimeout = 10 * time.Second
@@ -70,7 +75,8 @@ func (b *redisBudget) left() time.Duration {
 	return b.update()
 }
 
-// stoppedClock returns the time on a clock that stands still while Redis is in use.
+// stoppedClock returns the current time minus all the time spent waiting for Redis, so it stands
+// still while Redis is in use. Only the difference between two results has a meaning.
 func (b *redisBudget) stoppedClock() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -99,6 +105,7 @@ func (o *Operator) withVaultTimeout(ctx context.Context, d time.Duration) (conte
 }
 
 // expireAfter sets a deadline on a context from withVaultTimeout. The earliest deadline applies.
+// A timer cannot be paused, so it sleeps for the time left, and again for what Redis took meanwhile.
 func (o *Operator) expireAfter(ctx context.Context, cancel context.CancelCauseFunc, d time.Duration) {
 	deadline := o.redis.stoppedClock().Add(d)
 	go func() {

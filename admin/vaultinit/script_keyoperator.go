@@ -8,10 +8,24 @@ import (
 // extendsPolicy defines the shell's version of [planner.keyOperatorStep]. Its arguments are the
 // policy's name, the log's path and the rings. A ring is new if the issuer's stored policy lacks it.
 //
-// The awk program reads the stored policy and then the wanted one, and prints the missing rules. It
-// fails if such a rule is for neither a new ring nor the log, or if an unknown rule has a wildcard,
-// which the new rules would override. The body is a subshell, so that no error stops the script.
-// On success, the file holds the stored policy, so that Terraform does not remove the rules it kept.
+// The body is a subshell, so that no error stops the script. On success, the file holds the stored
+// policy, so that Terraform does not remove the rules it kept.
+//
+// The team that runs the script may not have Signet, so awk compares the policies. It does not parse
+// HCL: a rule is the text from a line that starts with "path " to a line that is "}", as Signet
+// writes it, and two rules are equal only if their texts are. The program reads the stored policy,
+// which `found` left in $out, and then the wanted one. Its lines do this, in order:
+//
+//  1. Start a rule, and note its path.
+//  2. Add the line to the rule.
+//  3. Skip the rest until the rule is complete.
+//  4. In the stored policy (NR == FNR), remember the rule.
+//  5. In the wanted policy, skip a rule that is stored too, and forget it.
+//  6. Fail if a missing rule is for neither a new ring nor the log, because an administrator may
+//     have removed or edited it on purpose.
+//  7. Print the missing rule.
+//  8. At the end, fail if a stored rule that is not wanted has a wildcard, which the new rules would
+//     override.
 const extendsPolicy = `# Creates a policy, or adds new rings to it unless it was edited.
 extends_policy() (
   name=$1 log=$2 new='^$'; shift 2

@@ -205,7 +205,17 @@ func (h *heads) finish(mayBeDropped func(*signRequest) bool) {
 }
 
 // closesPeriod reports whether the head of r, which follows the period, should have vouched for
-// a replica's last records in the period.
+// a replica's last records in the period. No record matches that head, so true means a finding.
+//
+// A replica's last records in the period are covered only by the first head that it sends afterward.
+// Anyone who edits those records therefore leaves that head without a match. But so do records that
+// have yet to arrive, and Vault's log does not name the replica. There are two cases:
+//
+//   - A replica's complete batch names r, so the sender is known and its records have arrived. The
+//     head was needed if that replica ran in the period, and no earlier head has confirmed it.
+//   - No such batch names r, so the sender is inferred from r's address and Vault token. The head
+//     was needed if a replica with both ran in the period, and nothing after the period has
+//     confirmed it. It counts only if the matching record cannot be late, lost or dropped.
 func (h *heads) closesPeriod(r *signRequest, mayBeDropped bool) bool {
 	needed := false
 	for _, rep := range h.replicas.byName {

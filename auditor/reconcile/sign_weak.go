@@ -66,7 +66,21 @@ func (s *signatures) evaluateWeakPairs(ctx context.Context) {
 // request came from the replica's address and used one of Signet's identities.
 //
 // A derivation may come from any address if the replica's own head covers its record, because
-// behind several proxies each connection can have another address.
+// behind several proxies each connection can have another address. Such a record is "attested".
+//
+// Any other pair has a batch whose first intent records were missing when it was read. The first
+// case that applies decides:
+//
+//  1. The replica did not send the request, judging by its identity, address and Vault token. The
+//     request is evaluated as if no record matched it.
+//  2. Only the token is unknown, and the replica's records begin at about that time: inconclusive.
+//  3. The missing records were only out of order, and are among strays: the batch is compared with
+//     the request like any other.
+//  4. The provided records begin inside the batch: the batch explains the request, and [heads]
+//     decides whether the records are authentic.
+//  5. The missing records may be in an older file, in a batch that was dropped to save memory, or
+//     in a gap of the records: inconclusive.
+//  6. Nothing accounts for the missing records: their signatures are undeclared.
 func (s *signatures) evaluateWeak(ctx context.Context, r *signRequest, b *batch, strays map[records.Link]strayIntents) {
 	attested := b.derivation && b.outcome.IsAttested()
 	fromReplica := s.cfg.isOwn(&r.Principal) && (attested || b.replica.isAt(r.RemoteAddress))

@@ -9,6 +9,15 @@ import (
 // A roster describes the Sentinels, according to their last responses. Their peer lists
 // differ, because a Sentinel lists the dead predecessors of rescheduled peers until it is
 // reset, and a Sentinel that has restarted lists only the peers that it has found since.
+//
+// The true number of Sentinels is therefore unknown. Too high a count can put a majority out of
+// reach, and too low a count lets a minority decide, so each decision uses its own estimate:
+//
+//	most    ending a poll early, where too high a count only means waiting for more responses
+//	listed  electing an address that only newcomers name, which may be an empty server
+//	fewest  returning to a former primary, which must also be possible from behind NAT
+//
+// Always, fewest <= listed <= most.
 type roster struct {
 	addresses []string // where to poll; may contain duplicates
 	longest   []string // the run IDs in the longest peer list

@@ -11,16 +11,21 @@ import (
 	"signet/vaultkeys/revocationlog"
 )
 
-// A cursor is a JSON value on each primary, without a TTL. It holds Redis's copy of the logout of all
-// users. Only release 0.22.0 sets the other members. Times are in Unix milliseconds.
+// A cursor is a JSON value on each primary, without a TTL. It holds two times that revoke whatever
+// began before them: LogoutAll and Lost. [Guard.updateCursor] raises both. Times are in Unix
+// milliseconds.
+//
+// The name comes from release 0.22.0, which stores there how far a server has caught up with the
+// log. Only that release sets Position, Server and Evicted. A Guard writes them back unchanged, and
+// reads Position only to compute Lost.
 type cursor struct {
 	Position revocationlog.Position `json:"position"` // the last write of the log that was applied
 	Server   string                 `json:"server"`
 	Evicted  int64                  `json:"evicted,omitempty"`
 
-	// Lost is set if the server lacks entries that a full log has dropped. All that began by that
-	// time counts as revoked.
-	Lost      int64 `json:"lost,omitempty"`
+	// Lost is set if the server lacks entries that release 0.22.0 dropped from a full log.
+	Lost int64 `json:"lost,omitempty"`
+	// LogoutAll is Redis's copy of the time of the last logout of all users.
 	LogoutAll int64 `json:"logout_all,omitempty"`
 }
 
