@@ -17,8 +17,8 @@ import (
 	"github.com/yuin/goldmark/text"
 )
 
-// commandsPage is the page to which the commands' help is appended.
-const commandsPage = "docs/reference/commands.md"
+// flagsPage is the page that shows the commands' help.
+const flagsPage = "docs/reference/flags.md"
 
 // A page is one Markdown file. Its Path is also its ID in the HTML file, and PATH:ANCHOR is
 // the ID of one of its headings.
@@ -50,8 +50,6 @@ var (
 
 	inlineLink  = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
 	notInAnchor = regexp.MustCompile(`[^\w\s-]`)
-	// commandCell matches a table cell with a command's usage, and captures the command.
-	commandCell = regexp.MustCompile("(?m)^\\| (`(signet(?: [a-z][a-z-]*)+)[^`]*`) \\|")
 
 	// pictureTypes is used instead of package mime, whose results depend on the host.
 	pictureTypes = map[string]string{".png": "image/png", ".svg": "image/svg+xml"}
@@ -63,7 +61,7 @@ func (c *converter) convert(p *page) error {
 	if err != nil {
 		return err
 	}
-	if p.Path == commandsPage {
+	if p.Path == flagsPage {
 		source = []byte(withHelp(string(source), c.help))
 	}
 	document := markdown.Parser().Parse(text.NewReader(source))
@@ -115,12 +113,11 @@ func headerOf(cell ast.Node) ast.Node {
 	return header
 }
 
-// withHelp appends help to the commands' page, and links each row of its table to that help.
+// withHelp replaces the generated tables of the flags' page with help, which has the same headings
+// and flags, and adds the examples and details.
 func withHelp(source, help string) string {
-	return commandCell.ReplaceAllStringFunc(source, func(cell string) string {
-		match := commandCell.FindStringSubmatch(cell)
-		return fmt.Sprintf("| [%s](#%s) |", match[1], anchor(match[2]))
-	}) + "\n## Help for each command\n\n" + help
+	introduction, _, _ := strings.Cut(source, "<!-- Generated")
+	return introduction + help
 }
 
 // plain removes links and code spans from a heading or a link's text, and keeps their words.
