@@ -147,7 +147,7 @@ var (
 )
 
 // mentionedRules lists the code spans that name a feature, and are not for copying.
-var mentionedRules = []string{"users: [{issuer: okta}]"}
+var mentionedRules = []string{"users: [{issuer: okta}]", "--assertion RULE"}
 
 // printedRules returns the parts of a file that have rules, as in ruleExample.printed.
 func printedRules(page doctest.Page) (found []string) {
