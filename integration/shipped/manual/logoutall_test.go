@@ -46,7 +46,7 @@ func TestLogoutRunbook(t *testing.T) {
 			raised := map[string]int{"min_decryption_version": 2, "min_encryption_version": 2}
 			in.Vault.Must(t, http.MethodPost, "transit/keys/"+macKey+"/config", raised)
 
-			in.term.run(t, doctest.Read(t, "docs/operate/upgrade.md").BlockWith(t, "vault write \"$KEY/trim"))
+			in.term.run(t, doctest.Read(t, "docs/operate/older-data.md").BlockWith(t, "vault write \"$KEY/trim"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
