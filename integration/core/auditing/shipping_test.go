@@ -234,14 +234,14 @@ for file in recent/*/*.records.log recent/*/*.audit.log; do tail -n 1 "$file" | 
 	s.run(t, auditHost, "cd /srv/logs; rm -r recent; mv whole recent").Want(t, 0)
 }
 
-// recoverLostLines removes lines from both copies, and follows the alert's runbook.
+// recoverLostLines removes lines from both copies, and restores them as the manual says.
 func (s *ownerSite) recoverLostLines(t *testing.T, period string) {
 	t.Helper()
 	s.run(t, auditHost, "sed -i 500,600d /srv/logs/recent/*/*.records.log; sed -i 800,900d /srv/logs/recent/*/*.audit.log").Want(t, 0)
 	// On a fast machine, the gap is within the default margin of the log's start or end.
 	s.runUnit(t, period+" --margin 100ms").Want(t, exitFindings, "broken_chain", "unsigned_record")
 
-	runbook := doctest.Read(t, "docs/operate/alerts.md").Section(t, "SignetReconcileFailed")
+	runbook := doctest.Read(t, "docs/audit/lost-lines.md")
 	script := doctest.Replace(t, "restore.sh", doctest.Read(t, "docs/examples/audit/restore.sh").Text, "-g signet ", "")
 	for host, log := range map[string]string{replicaHost: "signet", vaultHost: "vault"} {
 		arguments := runbook.BlockWith(t, "restore.sh audit.example.com",

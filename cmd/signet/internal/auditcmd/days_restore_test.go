@@ -70,7 +70,7 @@ func needRunbookTools(t *testing.T) {
 // runbookBlock returns the runbook's block that contains text.
 func (c *collector) runbookBlock(text string, oldnew ...string) string {
 	c.t.Helper()
-	return doctest.Read(c.t, "docs/operate/alerts.md").Section(c.t, "SignetReconcileFailed").BlockWith(c.t, text, oldnew...)
+	return doctest.Read(c.t, "docs/audit/lost-lines.md").BlockWith(c.t, text, oldnew...)
 }
 
 // copyCommand returns the runbook's command that copies a log with tool, for March 2.
