@@ -9,11 +9,12 @@ import (
 )
 
 // TestGuideTakesTenCommands counts from prepare.sh to the schedule, for Vault's owner with one
-// replica and one Vault node. Each side of a pipe counts, and so does a Vault command in the prose.
+// replica and one Vault node, who takes the rsyslog variant before the ordinary steps. Each side of
+// a pipe counts, and so does a Vault command in the prose.
 func TestGuideTakesTenCommands(t *testing.T) {
 	t.Parallel()
 	guide := doctest.Read(t, "docs/audit/hosts.md")
-	guide.Text = strings.Replace(guide.Text, guide.Section(t, "If you are a tenant").Text, "", 1)
+	guide.Text = guide.Section(t, "Ship both logs with rsyslog").Text + guide.Text
 	guide.Text = regexp.MustCompile("(?s)^.*?systemctl enable --now.*?```\n").FindString(guide.Text)
 
 	commands := regexp.MustCompile(`[^\n|&;]+`).FindAllString(guide.Commands(t), -1)
