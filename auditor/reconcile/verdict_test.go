@@ -33,8 +33,8 @@ const (
 	// Exceptions to TestForgeryIsNeverClean.
 	swappedInHashedLog exception = "Swaps an input of a recorded request, if Vault's log is hashed"
 	swappedDerivation  exception = "Swaps the input of a key derivation, or sends a changed copy of the refresh token secret's derivation"
-	swappedAtStart     exception = "Changes a request whose intent records precede the provided records"
-	derivedAsReplica   exception = "Derives the refresh token secret from the replica's address"
+	swappedAtStart     exception = "Changes a request whose issuance records are older than the records that you provide"
+	derivedAsReplica   exception = "Obtains the refresh token secret by imitating the replica's own request"
 
 	// The exception to TestFurtherRequestNeverHidesFinding.
 	afterRecordsEnd exception = "keeps signing with a replica's credentials after its last provided record"
