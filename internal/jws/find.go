@@ -64,8 +64,8 @@ func scanToken(text string) (token string, length int) {
 	var members struct {
 		Algorithm string `json:"alg"`
 	}
-	decoded, headerOK := decode(header)
-	claims, payloadOK := decode(payload)
+	decoded, headerOK := decode([]byte(header))
+	claims, payloadOK := decode([]byte(payload))
 	if !headerOK || !payloadOK || json.Unmarshal(decoded, &members) != nil || !json.Valid(claims) {
 		return "", 0
 	}
