@@ -2,64 +2,61 @@ package signer
 
 import (
 	"crypto/sha256"
+	"maps"
 	"sync"
+	"time"
 )
 
-// maxGenerationBytes limits the total length of the tokens in one generation of a
-// verifiedCache. The entries use 1.4 times that much memory, and up to about four times
-// with custom claims.
-const maxGenerationBytes = 8 << 20
+// maxVerified is how many live tokens a verifiedCache is sure to hold. It takes 10 to 20 MiB then.
+const maxVerified = 200_000
 
-// verifiedCache caches successful signature verifications. Callers must still check the
-// key, validity period and audience on every hit. The zero value is an empty cache.
+// A verifiedCache remembers the tokens whose signatures are valid. The zero value is an empty cache.
+//
+// It does not keep their claims, because parsing a token again costs little beside verifying it,
+// and claims can take a hundred times the memory.
 //
 // Entries are keyed by a hash, because tokens are credentials and should not linger in
 // memory. The hash covers the whole token, so a token with an altered signature misses the
 // cache and is verified again. Such a token may still be valid, since ECDSA signatures are
 // malleable.
-//
-// The cache has two generations. When the recent generation fills up, it replaces the older
-// generation, which is discarded.
 type verifiedCache struct {
-	mu     sync.Mutex
-	recent map[[sha256.Size]byte]Token // stored with the Compact field cleared
-	older  map[[sha256.Size]byte]Token
-	size   int // total length of the recent tokens; at most maxGenerationBytes
+	mu       sync.Mutex
+	expiries map[[sha256.Size]byte]int64 // in Unix seconds
+	sweepAt  int                         // the number of entries at which add sweeps
 }
 
-// get looks up a token. If the token is in the older generation, get promotes it to the
-// recent generation.
-func (c *verifiedCache) get(compact string) (Token, bool) {
-	sum := sha256.Sum256([]byte(compact))
+func (c *verifiedCache) has(hash [sha256.Size]byte) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	token, ok := c.recent[sum]
-	if !ok {
-		token, ok = c.older[sum]
-		if ok {
-			c.add(sum, token, len(compact))
+	_, ok := c.expiries[hash]
+	return ok
+}
+
+func (c *verifiedCache) add(hash [sha256.Size]byte, expiry, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.expiries == nil {
+		c.expiries = map[[sha256.Size]byte]int64{}
+	}
+
+	if len(c.expiries) >= c.sweepAt {
+		c.sweep(now.Unix())
+	}
+	c.expiries[hash] = expiry.Unix()
+}
+
+// sweep deletes the expired tokens, and then random ones beyond maxVerified. Deleting the least
+// recently used would miss at every check once too many tokens take turns. mu must be held.
+func (c *verifiedCache) sweep(now int64) {
+	maps.DeleteFunc(c.expiries, func(_ [sha256.Size]byte, expiry int64) bool { return expiry < now })
+	for hash := range c.expiries {
+		if len(c.expiries) <= maxVerified {
+			break
 		}
+		delete(c.expiries, hash)
 	}
-	token.Compact = compact
-	return token, ok
-}
 
-func (c *verifiedCache) put(token Token) {
-	sum := sha256.Sum256([]byte(token.Compact))
-	size := len(token.Compact)
-	token.Compact = ""
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.add(sum, token, size)
-}
-
-// add inserts a token, starting a new generation if necessary. mu must be held.
-func (c *verifiedCache) add(sum [sha256.Size]byte, token Token, size int) {
-	if c.recent == nil || c.size+size > maxGenerationBytes {
-		c.older = c.recent
-		c.recent = map[[sha256.Size]byte]Token{}
-		c.size = 0
-	}
-	c.recent[sum] = token
-	c.size += size
+	// A sweep visits every entry, so the next one waits until the cache has grown.
+	const minGrowth = 1000
+	c.sweepAt = len(c.expiries) + max(minGrowth, len(c.expiries)/16)
 }

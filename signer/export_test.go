@@ -1,9 +1,16 @@
 package signer
 
-type VerifiedCache = verifiedCache
+import (
+	"crypto/sha256"
+	"time"
+)
 
-const MaxGenerationBytes = maxGenerationBytes
+// IsCached reports whether s remembers that the token's signature is valid.
+func (s *Signer) IsCached(compact string) bool { return s.verified.has(sha256.Sum256([]byte(compact))) }
 
-func (c *verifiedCache) Get(compact string) (Token, bool) { return c.get(compact) }
+// Remember makes s take the token's signature for valid.
+func (s *Signer) Remember(compact string, expiry time.Time) {
+	s.verified.add(sha256.Sum256([]byte(compact)), expiry, s.cfg.Now())
+}
 
-func (c *verifiedCache) Put(token Token) { c.put(token) }
+const MaxVerified = maxVerified
