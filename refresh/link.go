@@ -38,10 +38,9 @@ func (s *Store) Link(ctx context.Context, subject string, addresses []string, li
 	writes := make([]*wait.Future[any], len(addresses))
 	for i, address := range addresses {
 		writes[i] = wait.Start(func() (any, error) {
-			// In a shared round trip, it would hold up an exchange's reads while Redis pauses writes.
 			ctx, cancel := s.withTimeout(ctx)
 			defer cancel()
-			return linkScript.Run(ctx, s.cfg.Redis, []string{s.keyspace.links(address)}, subject, (lifetime + HistoryPeriod).Milliseconds()).Result()
+			return linkScript.Run(ctx, s.links, []string{s.keyspace.links(address)}, subject, (lifetime + HistoryPeriod).Milliseconds()).Result()
 		})
 	}
 

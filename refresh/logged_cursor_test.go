@@ -57,7 +57,7 @@ func TestEachStoreRepairsTheOthersLogoutOfAllUsers(t *testing.T) {
 	w.wantAccess(p, u, 0)
 	w.wantAccess(w.startCommand(), u, 0)
 
-	loggedOut, err := p.IsLoggedOut(t.Context(), u.login, u.owner)
+	loggedOut, err := p.IsLoggedOut(t.Context(), u.login, refresh.AccessToken{Subject: u.owner.Subject, ClientID: u.owner.ClientID})
 	w.must(err)
 	expect.Equal(t, "the provider's earlier token is rejected", loggedOut, true)
 	denied, err := p.Denied(t.Context(), service)

@@ -148,7 +148,7 @@ func runLoginOperations(ctx context.Context, client redis.UniversalClient) error
 	login := refresh.Login{Names: []string{name}, SignedAt: time.Now()}
 	_, addErr := store.AddLogin(ctx, &session, login)
 	_, revokeErr := store.RevokeLogin(ctx, refresh.Logout{Name: name, Until: time.Now()})
-	_, checkErr := store.IsLoggedOut(ctx, login, refresh.Owner{Subject: subject, ClientID: clientID})
+	_, checkErr := store.IsLoggedOut(ctx, login, refresh.AccessToken{Subject: subject, ClientID: clientID})
 	return errors.Join(addErr, revokeErr, checkErr)
 }
 
