@@ -23,7 +23,7 @@ const (
 // issuer's entry is invalid, or its issuer's current keys are not known.
 type unverifiedLogout struct {
 	token   string
-	record  audit.Record
+	origin  audit.Origin
 	sender  netip.Prefix
 	arrived time.Time
 }

@@ -9,7 +9,7 @@ import (
 // Without this record, an auditor would see the signature in Vault's audit log and assume
 // that the token was delivered.
 func (i *Issuer) recordUndelivered(caller *Caller, token signer.Token, err error) {
-	r := caller.Record
+	r := caller.Origin.Record()
 	r.Event = audit.EventUndelivered
 	r.JTI = token.Claims.ID
 	r.SID = token.Claims.SessionID
