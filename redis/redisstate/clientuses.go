@@ -60,7 +60,7 @@ func (u *ClientUses) Remember(ids []string) {
 	}
 }
 
-// Remembers reports whether a client was configured in the last two years. It may have been
+// Remembers reports whether a client was configured in the last 25 months. It may have been
 // removed since.
 func (u *ClientUses) Remembers(ctx context.Context, id string) (bool, error) {
 	n, err := u.client.Exists(ctx, u.key(ClientCredential{Client: id})).Result()

@@ -10,7 +10,7 @@
 # AGE days, by default 3. It reaches hosts with ssh and sudo, and the namespaces signet and vault
 # with kubectl. SOURCE can also be a local file whose path starts with ./ or /.
 #
-# Follow docs/operate/alerts.md#signetreconcilefailed.
+# Follow docs/audit/lost-lines.md#restore-lost-lines.
 set -eu
 
 fail() {
