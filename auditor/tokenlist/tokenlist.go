@@ -1,6 +1,6 @@
 // Package tokenlist searches the issuance records for tokens. It implements `signet audit
 // tokens`. It does not read Vault's audit log, so its results are only as trustworthy as the
-// records.
+// records. A [Listener] lists the records that a reconciliation checks against that log.
 package tokenlist
 
 import (
@@ -76,8 +76,7 @@ type Summary struct {
 // issued or was [Undelivered]. The period excludes its end. Tokens are emitted while the records
 // are read, because there may be millions.
 func List(ctx context.Context, source logscan.Source, f Filter, period logscan.Span, emit func(*Token)) (*Summary, error) {
-	s := &search{filter: f, sanitized: f.sanitized(), period: period, emit: emit, deliveries: map[tokenID]delivery{}}
-	s.summary.edges = map[string]*edges{}
+	s := newSearch(f, period, emit)
 	read, err := records.Read(ctx, source, func(records.Problem) { s.summary.Breaks++ }, s.add)
 	if err != nil {
 		return nil, err
@@ -88,16 +87,7 @@ func List(ctx context.Context, source logscan.Source, f Filter, period logscan.S
 	if read.Records == 0 && s.summary.Breaks == 0 {
 		return nil, fmt.Errorf("found no issuance record in %s; check that this is the right file", strings.Join(source.Paths, ", "))
 	}
-
-	s.abandon(records.Forever)
-	if f.JTI != "" {
-		slices.SortStableFunc(s.held, func(a, b *Token) int { return a.Record.Time.Compare(b.Record.Time) })
-	}
-	for len(s.held) > 0 {
-		s.release()
-	}
-	s.summary.Coverage = logmerge.NewCoverage(logscan.Span{}, read.Replicas)
-	return new(s.summary), nil // a copy, which does not retain the search
+	return s.finish(read), nil
 }
 
 type search struct {
@@ -110,6 +100,31 @@ type search struct {
 	held       []*Token                  // those with an outcome, oldest first
 	deliveries map[tokenID]delivery      // of the pending and the held tokens
 	summary    Summary
+}
+
+func newSearch(f Filter, period logscan.Span, emit func(*Token)) *search {
+	return &search{
+		filter:     f,
+		sanitized:  f.sanitized(),
+		period:     period,
+		emit:       emit,
+		deliveries: map[tokenID]delivery{},
+		summary:    Summary{edges: map[string]*edges{}},
+	}
+}
+
+// finish emits the remaining tokens, after the last record.
+func (s *search) finish(read *records.Summary) *Summary {
+	s.abandon(records.Forever)
+	if s.filter.JTI != "" {
+		slices.SortStableFunc(s.held, func(a, b *Token) int { return a.Record.Time.Compare(b.Record.Time) })
+	}
+	for len(s.held) > 0 {
+		s.release()
+	}
+
+	s.summary.Coverage = logmerge.NewCoverage(logscan.Span{}, read.Replicas)
+	return new(s.summary) // a copy, which does not retain the search
 }
 
 type tokenID struct{ replica, jti string }

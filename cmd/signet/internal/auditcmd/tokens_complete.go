@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,52 +14,125 @@ import (
 	"signet/auditor/logmerge"
 	"signet/auditor/logscan"
 	"signet/auditor/reconcile"
-	"signet/auditor/records"
+	"signet/auditor/tokenlist"
 	"signet/cmd/signet/internal/cli"
 	"signet/config"
 	"signet/internal/humanize"
 )
 
-// checkComplete returns an error unless Vault's log shows that the listed records have every
-// token of the period, up to the time when the listing started.
+// listAndCheck lists the tokens, and checks against Vault's log that none is missing.
 //
-// It ignores auditor.replicas, because today's replicas need not have run in the period, and
-// auditor.seen, because a token that was signed outside Vault was not issued.
-func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Coverage, started time.Time) error {
-	c := comparisonOptions{auditSources: auditSources{device: audithash.DefaultDevice}}
+// The open part of the period, which follows the last closed day, is listed from the pass that
+// reconciles it. Its records are still growing, so a reading of its own would differ. Only the
+// part before it is read separately, because reconciling closed days again would take far longer.
+func (o *tokensOptions) listAndCheck(cmd *cobra.Command, emit func(*tokenlist.Token)) (l listing, err error) {
+	c := o.comparison(cmd)
+	if !c.hasVaultLog() {
+		l, err = o.list(cmd, o.span, o.span, emit)
+		l.doubt = errNoVaultLog
+		return l, err
+	}
+
+	days := loadClosedDays(&c.defaults, o.span)
+	closed, open := splitAfterClosed(o.span, days)
+	if open == o.span {
+		return o.listOpen(cmd, c, days, emit)
+	}
+
+	if l, err = o.list(cmd, o.span, closed, emit); err != nil {
+		return l, err
+	}
+
+	listener := tokenlist.NewListener(o.filter, open, emit)
+	complete, doubt := completeDays(days, o.span, &l.Coverage)
+	periods := outsideDays(o.span, l.Coverage.Records.From, complete)
+	if doubt == nil && len(periods) > 0 {
+		doubt = o.reconcilePeriods(cmd, c, periods, listener, func(period logscan.Span, reconciled *logmerge.Coverage) error {
+			return compareDays(&l.Coverage, reconciled, period.From, earliest(period.To, closed.To))
+		})
+	}
+
+	if closed != o.span {
+		rest, err := o.finishList(cmd, open, listener, emit)
+		if doubt = cmp.Or(doubt, err); err == nil {
+			l.Tokens += rest.Tokens
+			l.Undelivered += rest.Undelivered
+		}
+	}
+	l.doubt = doubt
+	return l, nil
+}
+
+var errNoVaultLog = errors.New("tokens may be missing, because only Vault's audit log shows whether these are the records of all replicas, and auditor.vault_log is not set; " +
+	"run the command on the audit host, or name the files to list with --records")
+
+// comparison returns the options for reconciling. It ignores auditor.replicas, because today's
+// replicas need not have run in the period, and auditor.seen, because a token that was signed
+// outside Vault was not issued.
+func (o *tokensOptions) comparison(cmd *cobra.Command) *comparisonOptions {
+	c := &comparisonOptions{auditSources: auditSources{device: audithash.DefaultDevice}}
 	c.loadDefaults(cmd, o.cfg)
 	c.findRecords(o.cfg.Audit)
-	if !c.hasVaultLog() {
-		return errors.New("tokens may be missing, because only Vault's audit log shows whether these are the records of all replicas, and auditor.vault_log is not set; " +
-			"run the command on the audit host, or name the files to list with --records")
-	}
 	c.roles = c.defaults.Roles
 	if !cli.IsMissing(c.defaults.Accept) {
 		c.accept.path = c.defaults.Accept
 	}
+	return c
+}
 
-	days, err := completeDays(&c.defaults, o.span, listed)
+// listOpen is listAndCheck for a period in which no closed day is current.
+func (o *tokensOptions) listOpen(cmd *cobra.Command, c *comparisonOptions, days []closedDay, emit func(*tokenlist.Token)) (listing, error) {
+	files, err := o.selectRecords(cmd, o.span) // the reconciliation may select more days, and counts those that Vault's log lacks
 	if err != nil {
-		return err
-	}
-	periods := outsideDays(o.span, listed.Records.From, days)
-	if len(periods) == 0 {
-		return nil
+		return listing{}, err
 	}
 
+	listener := tokenlist.NewListener(o.filter, o.span, emit)
+	listener.BreaksIn = files.records
+	doubt := o.reconcilePeriods(cmd, c, []logscan.Span{o.span}, listener, nil)
+	summary, err := o.finishList(cmd, o.span, listener, emit)
+	if err != nil {
+		return listing{}, err
+	}
+
+	_, lost := completeDays(days, o.span, &summary.Coverage)
+	return listing{Summary: summary, emptyDays: files.emptyDays, doubt: cmp.Or(lost, doubt)}, nil
+}
+
+// finishList returns the listener's summary. If the reconciliation did not get that far, finishList
+// reads the period's records alone, because an unchecked list is better than none.
+func (o *tokensOptions) finishList(cmd *cobra.Command, period logscan.Span, listener *tokenlist.Listener, emit func(*tokenlist.Token)) (*tokenlist.Summary, error) {
+	if summary := listener.Summary(); summary != nil {
+		return summary, nil
+	}
+	l, err := o.list(cmd, period, period, listener.Remaining(emit))
+	return l.Summary, err
+}
+
+// reconcilePeriods returns an error unless Vault's log shows that the records have every token of
+// the periods. The listener gets the records of the last one. If check is not nil, each period
+// must pass it too.
+func (o *tokensOptions) reconcilePeriods(cmd *cobra.Command, c *comparisonOptions, periods []logscan.Span, listener reconcile.Listener, check func(logscan.Span, *logmerge.Coverage) error) error {
 	auditor, stop := startAuditorLogin(cmd, o.cfg)
 	defer stop()
-	for _, c.span = range periods {
+
+	for i, period := range periods {
+		c.span = period
 		var result *reconcile.Result
 		err := c.retryIfArchived(cmd, func() (selection, error) {
-			files, err := c.selectDays(cmd, c.span, oneDay, c.readAfter())
+			files, err := c.selectDays(cmd, period, oneDay, c.readAfter())
 			if err != nil {
 				return files, err
 			}
 			reconcileCfg, err := c.reconcileConfig(cmd, o.cfg, auditor, files)
-			if err == nil {
-				result, err = runWithLessMemory(cmd, reconcileCfg)
+			if err != nil {
+				return files, err
 			}
+
+			if i == len(periods)-1 {
+				reconcileCfg.Listener = listener
+			}
+			result, err = runWithLessMemory(cmd, reconcileCfg)
 			return files, err
 		})
 		if err != nil {
@@ -74,36 +146,88 @@ func (o *tokensOptions) checkComplete(cmd *cobra.Command, listed *logmerge.Cover
 			}
 			return withCauses(errors.New("tokens may be missing, because the records could not be shown to agree with Vault's audit log; "+advice), doubts)
 		}
-		if arrivedLater(listed, &result.Summary.Coverage, c.span, started) {
+		if check != nil {
+			if err := check(period, &result.Summary.Coverage); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// compareDays returns an error if the list lacks tokens on a day between from, which may be zero,
+// and to. Such a day is not closed, but precedes one that is, so it was listed with the closed days.
+func compareDays(listed, reconciled *logmerge.Coverage, from, to time.Time) error {
+	from = cmp.Or(from, reconciled.Records.From)
+	if !from.Before(to) {
+		return nil
+	}
+	for day := from.Truncate(oneDay); day.Before(to); day = day.Add(oneDay) {
+		if listed.TokensOn(day) < reconciled.TokensOn(day) {
 			return errors.New("tokens may be missing, because the reconciliation found records that the list lacks; if they have just arrived, run the command again, and otherwise name their files with --records")
 		}
 	}
 	return nil
 }
 
-// completeDays returns the days of the period whose results show that the listed records have all
-// their tokens. It returns an error if a result shows that tokens are gone.
-func completeDays(auditor *config.Auditor, period logscan.Span, listed *logmerge.Coverage) (complete []*ledger.Day, err error) {
+// earliest returns the earlier of two ends of periods. The first may be zero, for no end.
+func earliest(end, limit time.Time) time.Time {
+	if end.IsZero() || end.After(limit) {
+		return limit
+	}
+	return end
+}
+
+// A closedDay is a day whose result says how many tokens it had.
+type closedDay struct {
+	*ledger.Day
+
+	tokens  int
+	current bool // its files have not changed since
+}
+
+// loadClosedDays returns the closed days that overlap the period, in order.
+func loadClosedDays(auditor *config.Auditor, period logscan.Span) (closed []closedDay) {
 	if auditor.Results == "" {
-		return nil, nil
+		return nil
 	}
 	days, _ := ledger.Load(auditor.Results, auditor.Since, time.Now()) // without results, every day is reconciled
 	run := ledger.Run{VaultLog: archive.Pattern(auditor.VaultLog), Records: archive.Pattern(auditor.Records)}
 	files := run.Files()
-	start := cmp.Or(period.From, listed.Records.From)
 
 	for _, d := range days {
-		want, known := d.Tokens()
-		if !known || !d.End().After(start) || (!period.To.IsZero() && !d.From.Before(period.To)) {
-			continue
+		tokens, known := d.Tokens()
+		if known && d.End().After(period.From) && (period.To.IsZero() || d.From.Before(period.To)) {
+			closed = append(closed, closedDay{Day: d, tokens: tokens, current: files.IsCurrent(d)})
 		}
+	}
+	return closed
+}
 
+// splitAfterClosed splits the period at the end of the last current day. If there is none, the open
+// part is the whole period.
+func splitAfterClosed(period logscan.Span, days []closedDay) (closed, open logscan.Span) {
+	open = period
+	for _, d := range days {
+		if d.current {
+			open.From = earliest(period.To, d.End())
+		}
+	}
+	return logscan.Span{From: period.From, To: open.From}, open
+}
+
+// completeDays returns those days whose results show that the listed records have all their tokens.
+// It returns an error if a result shows that tokens are gone.
+func completeDays(days []closedDay, period logscan.Span, listed *logmerge.Coverage) (complete []*ledger.Day, err error) {
+	start := cmp.Or(period.From, listed.Records.From)
+	for _, d := range days {
 		switch got := listed.TokensOn(d.From); {
-		case got >= want && files.IsCurrent(d):
-			complete = append(complete, d)
-		case got < want && !d.From.Before(start): // otherwise the day's first hours may just have expired
+		case !d.End().After(start): // its records have expired
+		case got >= d.tokens && d.current:
+			complete = append(complete, d.Day)
+		case got < d.tokens && !d.From.Before(start): // otherwise the day's first hours may just have expired
 			return nil, fmt.Errorf("tokens may be missing: %s had %s when it was closed, but its records now have %d; restore their files, or %s",
-				d.Date(), humanize.Plural(want, "token", "tokens"), got, listRemaining)
+				d.Date(), humanize.Plural(d.tokens, "token", "tokens"), got, listRemaining)
 		}
 	}
 	return complete, nil
@@ -125,23 +249,6 @@ func coveredPeriod(period logscan.Span, c *logmerge.Coverage) string {
 		return until
 	}
 	return "--since " + period.From.UTC().Format(time.RFC3339) + " " + until // --month allows neither
-}
-
-// arrivedLater reports whether the reconciliation of a period has read records that the listing
-// lacked, although they were written well before the listing started.
-func arrivedLater(listed, reconciled *logmerge.Coverage, period logscan.Span, started time.Time) bool {
-	ends := map[string]time.Time{}
-	for _, r := range listed.Active(logscan.Span{}) {
-		ends[r.Name] = r.To
-	}
-
-	due := started.Add(-logscan.MaxSilence)
-	if !period.To.IsZero() && period.To.Before(due) {
-		due = period.To
-	}
-	return slices.ContainsFunc(reconciled.Active(logscan.Span{From: period.From, To: due}), func(r records.Replica) bool {
-		return ends[r.Name].Before(due) && ends[r.Name].Before(r.To)
-	})
 }
 
 // outsideDays returns the parts of the period that none of the days covers, all of which must overlap

@@ -3,13 +3,16 @@ package auditcmd
 import (
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
 	"signet/audit"
 	"signet/audit/recordstest"
 	"signet/auditor/ledger"
+	"signet/auditor/logmerge"
 	"signet/auditor/logscan"
+	"signet/auditor/records"
 	"signet/auditor/vaultlog/vaultlogtest"
 	"signet/cmd/signet/internal/clitest"
 	"signet/testutil/expect"
@@ -46,7 +49,11 @@ func TestTokensPassesAcceptedOutsideSigner(t *testing.T) {
 
 // runOther adds the files of a second replica and a second Vault node, with one token on March 3.
 func (c *collector) runOther(recordsArrive, logArrives time.Time) {
-	c.now, c.records = march(3, 5), recordstest.Chain{Replica: "signet-2"}
+	c.runOtherAt(march(3, 5), recordsArrive, logArrives)
+}
+
+func (c *collector) runOtherAt(at, recordsArrive, logArrives time.Time) {
+	c.now, c.records = at, recordstest.Chain{Replica: "signet-2"}
 	c.addRecord(audit.Record{Event: audit.EventStart})
 	c.issue(99)
 	c.addRecord(audit.Record{Event: audit.EventStop})
@@ -84,15 +91,65 @@ func TestTokensReliesOnClosedDays(t *testing.T) {
 	wantAbsent(t, c.audit(clitest.ExitOK, "tokens"+march2To4), "auditor.vault_log")
 }
 
-// The reconciliation reads the files again, so it must not vouch for lines that the list lacked.
-func TestTokensNoticesRecordsThatArriveMeanwhile(t *testing.T) {
-	c := newCollector(t, 2)
-	c.delay("signet", march(2, 11), never, march(3, 4))
-	c.deliver(march(3, 3))
+// Lines that arrive before the reconciliation are listed, because it vouches for them.
+func TestTokensListsWhatWasReconciled(t *testing.T) {
+	for name, closeDays := range map[string]bool{"no closed day": false, "after closed days": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newCollector(t, 6)
+			if closeDays {
+				c.night(3, clitest.ExitOK, "clean clean")
+			}
+			c.runOtherAt(march(6, 5), march(7, 4), march(6, 5))
+			c.deliver(march(7, 3))
 
-	out := c.interrupt(clitest.ExitFailed, "tokens --since 2026-03-02 --until 2026-03-02T00:01:00Z", "hash chains", func(string) { c.deliver(march(3, 5)) })
+			out := c.interrupt(clitest.ExitOK, "tokens --since 2026-03-02 --until 2026-03-07", "auditor.vault_log", func(string) { c.deliver(march(7, 5)) })
 
-	clitest.WantContains(t, out, "found records that the list lacks")
+			expect.Equal(t, "rows of the late token", strings.Count(out, "jti-99 "), 1)
+			expect.Equal(t, "rows", strings.Count(out, "jti-"), 16)
+			clitest.WantContains(t, out, "16 tokens")
+		})
+	}
+}
+
+func TestTokensReportsBreakInReconciledRecords(t *testing.T) {
+	c := newCollector(t, 4)
+	c.delay("signet", march(2, 11), march(2, 13), never)
+	c.deliver(march(5, 3))
+
+	clitest.WantContains(t, c.audit(clitest.ExitFound, "tokens"+march2To4), "the record chain is broken in 1 place")
+}
+
+func TestTokensListsWithoutVaultLog(t *testing.T) {
+	c := newCollector(t, 4)
+	c.delay("vault", march(1, 0), never, never)
+	c.deliver(march(5, 3))
+
+	out := c.audit(clitest.ExitFailed, "tokens --since 2026-03-02 --until 2026-03-03")
+
+	clitest.WantContains(t, out, "3 tokens", "tokens may be missing: auditor.vault_log")
+	expect.Equal(t, "rows", strings.Count(out, "jti-"), 3)
+}
+
+func TestCompareDays(t *testing.T) {
+	t.Parallel()
+	coverage := func(onMarch2 int) *logmerge.Coverage {
+		replica := records.Replica{Span: logscan.Span{From: march(1, 10), To: march(4, 0)}, Tokens: map[time.Time]int{march(2, 0): onMarch2}}
+		return new(logmerge.NewCoverage(logscan.Span{}, []records.Replica{replica}))
+	}
+
+	for name, c := range map[string]struct {
+		from, to time.Time
+		listed   int
+		lacks    bool
+	}{
+		"same tokens":       {to: march(3, 0), listed: 2},
+		"no start":          {to: march(3, 0), listed: 1, lacks: true},
+		"start in that day": {from: march(2, 5), to: march(3, 0), listed: 1, lacks: true},
+		"earlier days":      {to: march(2, 0), listed: 1},
+		"open part":         {from: march(2, 5), to: march(2, 5), listed: 1},
+	} {
+		expect.Equal(t, name, compareDays(coverage(c.listed), coverage(2), c.from, c.to) != nil, c.lacks)
+	}
 }
 
 func TestOutsideDays(t *testing.T) {

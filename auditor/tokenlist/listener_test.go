@@ -1,0 +1,55 @@
+package tokenlist_test
+
+import (
+	"testing"
+
+	"signet/auditor/logmerge"
+	"signet/auditor/logscan"
+	"signet/auditor/tokenlist"
+	"signet/auditor/vaultlog"
+	"signet/testutil/expect"
+)
+
+func TestListenerEmitsEachTokenOnce(t *testing.T) {
+	defer tokenlist.SetMaxHeld(0)()
+	source := newSource(t)
+	var got []string
+	emit := func(token *tokenlist.Token) { got = append(got, token.Record.JTI) }
+	list := func(emit func(*tokenlist.Token)) {
+		if _, err := tokenlist.List(t.Context(), source, tokenlist.Filter{}, logscan.Span{}, emit); err != nil {
+			t.Fatal(err)
+		}
+	}
+	list(emit)
+	want := got
+
+	logs, err := logmerge.Open(source, logscan.Source{}, vaultlog.Filter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer logs.Close()
+
+	got = nil
+	l := tokenlist.NewListener(tokenlist.Filter{}, logscan.Span{}, emit)
+	for range 2 {
+		reader := logs.Read(t.Context(), l.Problem)
+		for reader.More() {
+			l.Observe(reader)
+		}
+		l.Finish(nil, reader.Finish())
+		reader.Close()
+		l.Reset()
+	}
+	expect.Equal(t, "after two passes", got, want)
+	expect.Equal(t, "count", l.Summary().Tokens, len(want))
+
+	got = nil
+	l = tokenlist.NewListener(tokenlist.Filter{}, logscan.Span{}, emit)
+	reader := logs.Read(t.Context(), l.Problem)
+	defer reader.Close()
+	for len(got) == 0 && reader.More() {
+		l.Observe(reader)
+	}
+	list(l.Remaining(emit))
+	expect.Equal(t, "after a failed pass", got, want)
+}
