@@ -23,12 +23,23 @@ type salt struct {
 // markerValues lists the values that Vault accepts for those parameters, with Signet's first.
 var markerValues = []string{"jws", "sha2-256", "asn1", "sha1", "sha2-224", "sha2-384", "sha2-512", "sha3-224", "sha3-256", "sha3-384", "sha3-512"}
 
-func saltOf(e *vaultlog.Entry) salt {
+// OwnMarkerValues returns the values that Signet sends in the parameter of a [SaltMarker].
+func OwnMarkerValues() []string { return slices.Clone(markerValues[:2]) }
+
+// SaltMarker returns the hash that identifies the salt of e, or nil if there is none.
+func SaltMarker(e *vaultlog.Entry) []byte {
 	switch {
 	case e.Verb == "sign" && vaultlog.Hashed(e.Marshaling):
-		return salt{file: e.File, marker: intern(string(e.Marshaling))}
+		return e.Marshaling
 	case e.Verb == "hmac" && vaultlog.Hashed(e.Algorithm):
-		return salt{file: e.File, marker: intern(string(e.Algorithm))}
+		return e.Algorithm
+	}
+	return nil
+}
+
+func saltOf(e *vaultlog.Entry) salt {
+	if marker := SaltMarker(e); marker != nil {
+		return salt{file: e.File, marker: intern(string(marker))}
 	}
 	return salt{file: e.File}
 }

@@ -9,6 +9,7 @@ import (
 
 	"signet/audit"
 	"signet/auditor/logscan"
+	"signet/auditor/reconcile"
 	"signet/auditor/records"
 )
 
@@ -39,7 +40,7 @@ func (r *Report) searchRecords(ctx context.Context, source logscan.Source) error
 // has no sid claim, and returns "" if the records do not name a session either.
 func (r *Report) findSession(ctx context.Context, files *logscan.Files) (sid string, err error) {
 	s := &r.Subject
-	err = r.eachRecord(ctx, files, nil, []string{s.JTI, s.input}, func(record *Record) {
+	err = r.eachRecord(ctx, files, nil, []string{s.JTI, s.input}, func(record *Record, _ *records.Record) {
 		if record.Event == audit.EventToken && s.isMentionedIn(record) {
 			sid = cmp.Or(sid, record.SID) // keep the first match
 		}
@@ -57,7 +58,7 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 	// Batch outcomes, bulk revocations and public keys can affect the subject without mentioning its jti
 	// or sid, so select those records by event type.
 	events := []audit.Event{audit.EventBatch, audit.EventRevoked, audit.EventCommand, audit.EventJWKS}
-	err := r.eachRecord(ctx, files, events, []string{s.JTI, s.input, sid}, func(record *Record) {
+	err := r.eachRecord(ctx, files, events, []string{s.JTI, s.input, sid}, func(record *Record, read *records.Record) {
 		mentioned := s.isMentionedIn(record)
 		inSession := sid != "" && record.SID == sid
 		switch record.Event { //nolint:exhaustive // default handles the rest
@@ -71,6 +72,9 @@ func (r *Report) collectRecords(ctx context.Context, files *logscan.Files, sid s
 				intent.BatchRequestID = record.RequestID
 			}
 		case audit.EventToken:
+			if mentioned {
+				record.check = reconcile.CheckRecord(read)
+			}
 			if mentioned || inSession {
 				r.addIntent(record, mentioned, inSession)
 				intents, _ := openBatches.AddIntent(record.chain, record.Batch, record.Time)
@@ -115,8 +119,8 @@ func (r *Report) addKeyRevocations(revocations []*Record) {
 }
 
 // eachRecord calls fn for each record that has one of the given events or IDs. It also counts
-// unreadable records and notes any break in the hash chain.
-func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, events []audit.Event, ids []string, fn func(*Record)) error {
+// unreadable records, notes any break in the hash chain, and feeds the checks of r.Records.
+func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, events []audit.Event, ids []string, fn func(*Record, *records.Record)) error {
 	r.unreadableLines = 0 // reset the count, because the files may be read twice
 	reader := records.NewReader(ctx, files, func(p records.Problem) {
 		r.chainBroken = true
@@ -138,6 +142,10 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, events []
 		}
 
 		record := reader.Record()
+		for _, found := range r.Records {
+			found.check.Add(record)
+		}
+
 		// Compare decoded values, because a record's hash does not cover how they are encoded.
 		hasID := func(id string) bool {
 			return id != "" && (id == string(record.JTI) || id == string(record.Input) || id == string(record.SID))
@@ -152,7 +160,7 @@ func (r *Report) eachRecord(ctx context.Context, files *logscan.Files, events []
 			r.unreadableLines++
 			continue
 		}
-		fn(&Record{Record: full, Location: record.Location, chain: record.Chain})
+		fn(&Record{Record: full, Location: record.Location, chain: record.Chain}, record)
 	}
 
 	summary := reader.Finish()

@@ -9,6 +9,7 @@ import (
 	"signet/audit"
 	"signet/auditor/logmerge"
 	"signet/auditor/logscan"
+	"signet/auditor/reconcile"
 	"signet/auditor/records"
 	"signet/auditor/vaultlog"
 	"signet/internal/finding"
@@ -55,6 +56,8 @@ type Report struct {
 	// MissingPolicy names the policy with which Signet signs, if the subject was signed only for
 	// Vault tokens that have none of Signet's policies.
 	MissingPolicy string `json:"-"`
+	// Altered is set if the head that Vault logged contradicts the subject's record. Notes says which.
+	Altered bool `json:"-"`
 
 	recordedKey      crypto.PublicKey // from the records; its thumbprint is the subject's kid
 	noteTypes        map[int]noteType // by index in Notes
@@ -70,7 +73,7 @@ type Verdict string
 const (
 	Signed         Verdict = "signed"
 	Inconclusive   Verdict = "inconclusive"    // Vault signed, but see [Report.Unchecked]
-	ClaimsMismatch Verdict = "not_as_declared" // signed, but the record has different claims
+	ClaimsMismatch Verdict = "not_as_declared" // signed, but the record has different claims, or see [Report.Altered]
 	Unrecorded     Verdict = "undeclared"      // signed, but not for Signet, or without a matching record
 	NotGenuine     Verdict = "not_genuine"     // header and claims were signed, but this signature is invalid
 	PossiblySigned Verdict = "perhaps_signed"  // the log has a signing request but no response
@@ -154,8 +157,9 @@ type Signature struct {
 	FoundBy    string    `json:"found_by"`
 	// OutsideReason explains why the signature must have been requested outside Signet. It
 	// is empty if Signet may have requested the signature.
-	OutsideReason string `json:"outside,omitempty"`
-	lacksPolicy   bool   // the requester has none of Signet's policies
+	OutsideReason string     `json:"outside,omitempty"`
+	lacksPolicy   bool       // the requester has none of Signet's policies
+	head          audit.Hash // zero if the request has none
 
 	Role        string   `json:"role"` // see [vaultlog.Principal.Name]
 	Accessor    string   `json:"accessor"`
@@ -179,7 +183,8 @@ type Record struct {
 	// OtherToken is set in [Report.Records] if the record shares only the jti with the traced token.
 	OtherToken bool `json:"-"`
 
-	chain int // see [records.Record.Chain]
+	chain int                    // see [records.Record.Chain]
+	check *reconcile.RecordCheck // set in [Report.Records]
 }
 
 // A Step is one of the tokens issued in a session, together with its signatures in Vault's

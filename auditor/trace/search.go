@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"signet/audit"
+	"signet/auditor/reconcile"
 	"signet/auditor/vaultlog"
 	"signet/internal/deployment"
 )
@@ -34,8 +36,8 @@ type logSearch struct {
 
 	hashesRequested bool  // set once Vault has been asked for the hashes
 	hashErr         error // the error from the hash request, if any
-	// markers holds the device's hashes of markerValues. ownSalt is set once a request has one
-	// of them, and otherSalt once a request from Signet has another hash in that place.
+	// markers holds the device's hashes of [reconcile.OwnMarkerValues]. ownSalt is set once a request
+	// has one of them, and otherSalt once a request from Signet has another hash in that place.
 	markers            []string
 	ownSalt, otherSalt bool
 
@@ -144,7 +146,7 @@ func mayBeEscaped(r rune) bool {
 // because the values may still appear unhashed on other lines.
 func (s *logSearch) searchForHashes(ctx context.Context) error {
 	s.hashesRequested = true
-	hashes, err := s.hasher.All(ctx, slices.Concat(s.values, markerValues))
+	hashes, err := s.hasher.All(ctx, slices.Concat(s.values, reconcile.OwnMarkerValues()))
 	if err != nil {
 		s.hashErr = fmt.Errorf("cannot search the hashed values in Vault's audit log: %w", err)
 	} else {
@@ -186,24 +188,19 @@ func (s *logSearch) processEntry(ctx context.Context, e *vaultlog.Entry) error {
 	return nil
 }
 
-// markerValues are Signet's marshaling_algorithm for a signature, and its algorithm for an HMAC.
-var markerValues = []string{"jws", "sha2-256"}
-
 var errOtherSalt = errors.New("cannot search Vault's audit log, because its hashes are not those of the audit device: " +
 	"set --audit-device to the device that wrote the log (see `vault audit list`); a device that was re-enabled cannot hash for its older entries")
 
 // checkSalt notes whether e was hashed with the same salt as the search values. Only Signet's
 // requests can show another salt, because other programs may send other values.
 func (s *logSearch) checkSalt(e *vaultlog.Entry) {
-	for _, marker := range [][]byte{e.Marshaling, e.Algorithm} {
-		switch {
-		case s.ownSalt || s.markers == nil || !vaultlog.Hashed(marker):
-		case slices.Contains(s.markers, string(marker)):
-			s.ownSalt = true
-			s.searchFor(nil) // clears includeHashed
-		case s.hasSignetPolicy(e):
-			s.otherSalt = true
-		}
+	switch marker := reconcile.SaltMarker(e); {
+	case s.ownSalt || s.markers == nil || marker == nil:
+	case slices.Contains(s.markers, string(marker)):
+		s.ownSalt = true
+		s.searchFor(nil) // clears includeHashed
+	case s.hasSignetPolicy(e):
+		s.otherSalt = true
 	}
 }
 
@@ -241,6 +238,7 @@ func (s *logSearch) signatureOf(e *vaultlog.Entry, i int, foundBy string) Signat
 		Item:        i + 1,
 		Items:       len(e.Items),
 		FoundBy:     foundBy,
+		head:        audit.FindHead(e.Headers),
 		lacksPolicy: !s.hasSignetPolicy(e),
 		Role:        e.Name(),
 		Accessor:    e.Accessor,

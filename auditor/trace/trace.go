@@ -3,8 +3,9 @@
 // record contains, and which login started its session.
 //
 // Tokens are matched by their signing input rather than their claims, because anyone can
-// copy claims. The claims are then compared with the issuance record. Expired tokens can be
-// traced too. Reports never include the token itself.
+// copy claims. The claims are then compared with the issuance record, and the record with the
+// head that Vault logged, by the reconciler's rule. Expired tokens can be traced too. Reports
+// never include the token itself.
 package trace
 
 import (
@@ -250,9 +251,9 @@ func (r *Report) missingPolicy(name deployment.Name) string {
 }
 
 // recordsVerdict checks a Signed verdict against the requester, and against the issuance records
-// if there are any. It returns ClaimsMismatch if the token's record has different claims,
-// Unrecorded if Signet did not request the signature or no record accounts for it, and Signed
-// otherwise. It also sets r.Claims and r.Caveat.
+// if there are any. It returns ClaimsMismatch if the token's record has different claims or
+// contradicts its head, Unrecorded if Signet did not request the signature or no record accounts
+// for it, and Signed otherwise. It also sets r.Claims, r.Altered and r.Caveat.
 func (r *Report) recordsVerdict() Verdict {
 	subjectRecords := r.OwnRecords()
 	if len(subjectRecords) > 0 {
@@ -264,7 +265,9 @@ func (r *Report) recordsVerdict() Verdict {
 	if !slices.ContainsFunc(r.Signatures, r.mayBeFromSignet) {
 		return Unrecorded
 	}
-	if slices.ContainsFunc(r.Claims, Claim.Differs) {
+
+	r.checkHeads()
+	if r.Altered || slices.ContainsFunc(r.Claims, Claim.Differs) {
 		return ClaimsMismatch
 	}
 	if len(subjectRecords) > 0 || !r.hasRecords() {
