@@ -111,7 +111,7 @@ func TestExchangeWaitsAfterLogoutOnOtherDevice(t *testing.T) {
 	user := h.alice()
 	user.Logins, user.SessionLogins = user.Logins[1:], []string{"\x00without sid\x00alice"}
 	revocation := assertion.LoginRevocation{Name: user.SessionLogins[0], Until: h.clock().Add(time.Second)}
-	if err := h.Logout(t.Context(), assertion.Logout{Revocations: []assertion.LoginRevocation{revocation}}, h.caller("portal").Record); err != nil {
+	if err := h.Logout(t.Context(), assertion.Logout{Revocations: []assertion.LoginRevocation{revocation}}, h.caller("portal").Origin.Record()); err != nil {
 		t.Fatal(err)
 	}
 
