@@ -13,7 +13,7 @@ const (
 	largeCount = 1500
 	// reloadGCPercent is the highest GOGC during such a reload. The old clients, the new clients and
 	// the syntax tree are each a dozen times larger than the files, and Signet's usual GOGC of
-	// 200 would let the heap grow to three times their sum.
+	// 150 would let the heap grow to two and a half times their sum.
 	reloadGCPercent = 15
 	// firstGCPercent is the same for the first load, which has no old clients. It stays below the
 	// peak of a reload with far fewer collections.

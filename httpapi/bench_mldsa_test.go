@@ -74,7 +74,7 @@ func cannedVault(signature []byte, batches *atomic.Int64) http.HandlerFunc {
 // per batch. It excludes signing and the callers' connections, and includes the time that a
 // server in the same process takes to write Vault's responses.
 func BenchmarkTokenCPU(b *testing.B) {
-	defer debug.SetGCPercent(debug.SetGCPercent(200)) // as in `signet serve`
+	defer debug.SetGCPercent(debug.SetGCPercent(150)) // as in `signet serve`
 
 	for _, alg := range []signer.Algorithm{signer.ES256, signer.MLDSA65} {
 		b.Run(string(alg), func(b *testing.B) {

@@ -33,7 +33,7 @@ const tokenTTL = 5 * time.Minute
 // Run runs the baseline server until stdin is closed. The first line of stdin is the JWKS
 // that the server publishes. Run writes the server's address to stdout.
 func Run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
-	debug.SetGCPercent(200) // as Signet does
+	debug.SetGCPercent(200) // the targets were set with this value
 	input := bufio.NewReader(stdin)
 	line, err := input.ReadBytes('\n')
 	if err != nil {
