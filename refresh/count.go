@@ -115,7 +115,7 @@ func (s *Store) readSmallIndexes(ctx context.Context, clientIDs []string) (pages
 
 	for i, id := range clientIDs {
 		if members := reads[i].Val(); len(members) < DefaultLimit {
-			pages = append(pages, indexPage{Owner{ClientID: id}, start.followers(members)})
+			pages = append(pages, indexPage{owner: Owner{ClientID: id}, entries: start.followers(members)})
 		}
 	}
 	return pages, nil

@@ -188,7 +188,7 @@ func writeCounts(t cli.Table, counts []clientCount) {
 func (s *sessionManager) countOwner(ctx context.Context, o refresh.Owner) (n int, last time.Time, err error) {
 	progress := cli.Progress{Out: s.cmd.ErrOrStderr()}
 	var count refresh.Count
-	err = s.eachPage(ctx, o, func(page []refresh.Session) bool {
+	err = s.eachPage(ctx, refresh.ListRequest{Owner: o}, func(page []refresh.Session) bool {
 		for i := range page {
 			count.Add(&page[i])
 		}
@@ -204,7 +204,7 @@ func (s *sessionManager) list(ctx context.Context, sel *selection, limit int, fo
 	found := []refresh.Session{} // encode as [], not null
 	for _, o := range sel.owners() {
 		others := len(found)
-		err := s.eachPage(ctx, o, func(page []refresh.Session) bool {
+		err := s.eachPage(ctx, refresh.ListRequest{Owner: o}, func(page []refresh.Session) bool {
 			found = append(found, page...)
 			progress.Printf("reading sessions: %d", len(found))
 			return limit == 0 || len(found)-others <= limit
