@@ -35,6 +35,7 @@ func FromArgs(args []string, stdout, stderr io.Writer) (Config, error) {
 	algorithm := flags.String("algorithm", "ES256", "signing algorithm; accepts the same values as signet init")
 	algorithms := flags.String("algorithms", "", "comma-separated list of algorithms (e.g. ES256,RS256,EdDSA,HS256); creates a key ring for each, and the first ring is the default")
 	flags.IntVar(&cfg.RSABits, "rsa-bits", 0, "RSA key size: 2048, 3072 or 4096 (default 3072, or 2048 with -algorithms)")
+	flags.BoolVar(&cfg.NoWatch, "no-watch", false, "do not run signet audit watch, which takes CPU time under load")
 	flags.StringVar(&cfg.Signet, "signet", "bin/signet", "path to the signet binary")
 	if err := flags.Parse(args); err != nil {
 		return Config{}, err

@@ -46,7 +46,8 @@ func startStack(ctx context.Context, progress io.Writer) (*stack, error) {
 		return nil, fmt.Errorf("creating a temporary directory: %w", err)
 	}
 	s := &stack{dir: dir, done: make(chan struct{})}
-	s.cmd = exec.Command("bin/devstack", "run", "-algorithms", "ES256,EdDSA,ES384,RS256", "-rsa-bits", strconv.Itoa(rsaBits)) //nolint:noctx // terminated by stop, with SIGTERM first
+	// The watch belongs on another host. Here it would take CPU time, and findChild could take it for the replica.
+	s.cmd = exec.Command("bin/devstack", "run", "-no-watch", "-algorithms", "ES256,EdDSA,ES384,RS256", "-rsa-bits", strconv.Itoa(rsaBits)) //nolint:noctx // terminated by stop, with SIGTERM first
 	s.cmd.Env = append(os.Environ(), "SIGNET_DEVSTACK_DIR="+dir, "SIGNET_PORT="+publicPort, "SIGNET_OPS_PORT="+opsPort)
 	var output bytes.Buffer
 	s.cmd.Stdout, s.cmd.Stderr = &output, &output
