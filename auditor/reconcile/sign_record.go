@@ -12,15 +12,23 @@ type RecordCheck struct {
 	link       records.Link
 	chain      int
 	batch, seq uint64
-	last       head   // the last record of the batch that follows the checked one without a gap
 	requestID  string // from the batch's outcome
+	// heads has the checked record and the later ones of its batch. Any may be the last, because
+	// lines can be late, and two replicas with one name can have batches with one number.
+	heads []head
 }
 
 // CheckRecord starts to check an intent record.
 func CheckRecord(r *records.Record) *RecordCheck {
 	c := &RecordCheck{link: r.Link, chain: r.Chain, batch: r.Batch, seq: r.Seq}
-	c.last.add(r)
+	c.keep(r)
 	return c
+}
+
+func (c *RecordCheck) keep(r *records.Record) {
+	var h head
+	h.add(r)
+	c.heads = append(c.heads, h)
 }
 
 // Add must be called for each later record.
@@ -30,8 +38,8 @@ func (c *RecordCheck) Add(r *records.Record) {
 	}
 	switch r.Event { //nolint:exhaustive // no other event belongs to a batch
 	case audit.EventToken, audit.EventCanary:
-		if r.Seq == c.last.seq+1 {
-			c.last.add(r)
+		if r.Seq > c.seq {
+			c.keep(r)
 		}
 	case audit.EventBatch:
 		c.requestID = string(r.RequestID)
@@ -48,9 +56,12 @@ type LoggedItem struct {
 // Vouch lets the item's head vouch for the record, if it matches. All records must have been added.
 // The head also vouches for earlier records, such as those of failed attempts to sign the token.
 func (c *RecordCheck) Vouch(item LoggedItem) {
-	c.last.close(nil)
-	if c.last.matches(&signRequest{head: item.Head}) {
-		c.last.link.Vouch()
+	for i := range c.heads {
+		h := &c.heads[i]
+		h.close(nil)
+		if h.matches(&signRequest{head: item.Head}) {
+			h.link.Vouch()
+		}
 	}
 }
 
@@ -64,6 +75,6 @@ func (c *RecordCheck) IsVouched() bool { return c.link.IsVouched() }
 // outcome must name the request, and the rest of the batch must be there.
 func (c *RecordCheck) IsContradicted(item LoggedItem) bool {
 	paired := c.requestID != "" && c.requestID == item.RequestID
-	complete := c.last.seq-c.seq >= uint64(item.Following) //nolint:gosec // G115: it is not negative
+	complete := len(c.heads) > item.Following
 	return item.Head != audit.Hash{} && paired && complete && !c.IsVouched()
 }

@@ -28,13 +28,16 @@ func (r *Report) checkHeads() {
 		}
 	}
 
+	anyVouched := slices.ContainsFunc(own, func(record *Record) bool { return record.check.IsVouched() })
 	for _, record := range own {
+		// A later attempt to sign the token may never have reached Vault, or have had no head.
+		hasHead := slices.ContainsFunc(items, func(item reconcile.LoggedItem) bool { return item.RequestID == record.BatchRequestID })
 		switch {
 		case slices.ContainsFunc(items, record.check.IsContradicted):
 			r.Altered = true
 			r.warnf("the record at %s does not match the head (record hash) that Vault logged, so it or another record of replica %s was altered; for details, run signet audit reconcile for the same days", record.Location, record.Replica)
-		case !record.check.IsVouched():
-			r.warnf("no head (record hash) in Vault's audit log confirms the record at %s, so lines are missing from the logs, or the record was altered; for details, run signet audit reconcile for the same days", record.Location)
+		case !record.check.IsVouched() && (hasHead || !anyVouched):
+			r.warnf("no head (record hash) in Vault's audit log confirms the record at %s, so lines are missing or out of order, or the record was altered; for details, run signet audit reconcile for the same days", record.Location)
 		}
 	}
 }

@@ -41,6 +41,8 @@ func TestRecordIsComparedWithHead(t *testing.T) {
 	}
 	reversed := slices.Clone(genuine)
 	slices.Reverse(reversed)
+	// Another replica with the same name has a larger batch with the same number.
+	namesake := strings.Replace(rechained[last], fmt.Sprintf(`"seq":%d`, last+1), fmt.Sprintf(`"seq":%d`, last+2), 1)
 
 	for name, c := range map[string]struct {
 		lines   []string
@@ -55,6 +57,7 @@ func TestRecordIsComparedWithHead(t *testing.T) {
 		"begins in the batch":      {lines: genuine[traced:], verdict: trace.Signed},
 		"ends before the outcome":  {lines: genuine[:outcome], verdict: trace.Signed},
 		"ends in the batch":        {lines: genuine[:last], verdict: trace.Signed, warning: unconfirmed},
+		"a namesake's record":      {lines: append(slices.Clone(genuine), namesake), verdict: trace.Signed},
 		"last record lost":         {lines: without(genuine, last), verdict: trace.Signed, warning: unconfirmed},
 		"edited":                   {lines: replace(genuine, "10.0.0.1", "10.0.0.66"), verdict: trace.ClaimsMismatch, warning: altered},
 		"edited and rechained":     {lines: rechained, verdict: trace.ClaimsMismatch, warning: altered},
