@@ -56,13 +56,5 @@ func (l *Listener) Reset() {}
 // failed or a record could not be decoded.
 func (l *Listener) Summary() *Summary { return l.summary }
 
-// Remaining wraps emit for a call to [List] that completes an unfinished list. It omits as many
-// tokens as l has emitted.
-func (l *Listener) Remaining(emit func(*Token)) func(*Token) {
-	skip := l.search.summary.Tokens
-	return func(t *Token) {
-		if skip--; skip < 0 {
-			emit(t)
-		}
-	}
-}
+// Emitted returns the number of tokens that l has emitted so far.
+func (l *Listener) Emitted() int { return l.search.summary.Tokens }

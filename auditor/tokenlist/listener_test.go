@@ -15,12 +15,9 @@ func TestListenerEmitsEachTokenOnce(t *testing.T) {
 	source := newSource(t)
 	var got []string
 	emit := func(token *tokenlist.Token) { got = append(got, token.Record.JTI) }
-	list := func(emit func(*tokenlist.Token)) {
-		if _, err := tokenlist.List(t.Context(), source, tokenlist.Filter{}, logscan.Span{}, emit); err != nil {
-			t.Fatal(err)
-		}
+	if _, err := tokenlist.List(t.Context(), source, tokenlist.Filter{}, logscan.Span{}, emit); err != nil {
+		t.Fatal(err)
 	}
-	list(emit)
 	want := got
 
 	logs, err := logmerge.Open(source, logscan.Source{}, vaultlog.Filter{})
@@ -50,6 +47,6 @@ func TestListenerEmitsEachTokenOnce(t *testing.T) {
 	for len(got) == 0 && reader.More() {
 		l.Observe(reader)
 	}
-	list(l.Remaining(emit))
-	expect.Equal(t, "after a failed pass", got, want)
+	expect.Equal(t, "a failed pass has a summary", l.Summary() != nil, false)
+	expect.Equal(t, "tokens of a failed pass", l.Emitted(), len(got))
 }

@@ -54,7 +54,7 @@ func (o *tokensOptions) listAndCheck(cmd *cobra.Command, emit func(*tokenlist.To
 
 	if closed != o.span {
 		rest, err := o.finishList(cmd, open, listener, emit)
-		if doubt = cmp.Or(doubt, err); err == nil {
+		if doubt = errors.Join(doubt, err); err == nil {
 			l.Tokens += rest.Tokens
 			l.Undelivered += rest.Undelivered
 		}
@@ -92,20 +92,23 @@ func (o *tokensOptions) listOpen(cmd *cobra.Command, c *comparisonOptions, days 
 	doubt := o.reconcilePeriods(cmd, c, []logscan.Span{o.span}, listener, nil)
 	summary, err := o.finishList(cmd, o.span, listener, emit)
 	if err != nil {
-		return listing{}, err
+		return listing{}, errors.Join(doubt, err)
 	}
 
 	_, lost := completeDays(days, o.span, &summary.Coverage)
 	return listing{Summary: summary, emptyDays: files.emptyDays, doubt: cmp.Or(lost, doubt)}, nil
 }
 
-// finishList returns the listener's summary. If the reconciliation did not get that far, finishList
+// finishList returns the listener's summary. If the reconciliation failed before any token, finishList
 // reads the period's records alone, because an unchecked list is better than none.
 func (o *tokensOptions) finishList(cmd *cobra.Command, period logscan.Span, listener *tokenlist.Listener, emit func(*tokenlist.Token)) (*tokenlist.Summary, error) {
 	if summary := listener.Summary(); summary != nil {
 		return summary, nil
 	}
-	l, err := o.list(cmd, period, period, listener.Remaining(emit))
+	if listener.Emitted() > 0 { // another reading may have another order, and would repeat some
+		return nil, errors.New("the list is cut short, because the reconciliation failed partway; to list all tokens without that check, name their files with --records")
+	}
+	l, err := o.list(cmd, period, period, emit)
 	return l.Summary, err
 }
 
