@@ -23,7 +23,7 @@ func TestErrorStopsOnlyTheUsersOfSharedMapping(t *testing.T) {
 - id: c
   scopes: [read]
 `
-	edit := func(old, new string) string { return strings.Replace(valid, old, new, 1) }
+	edit := func(old, text string) string { return strings.Replace(valid, old, text, 1) }
 	const notYAML = "- {id: d\n"
 	for name, c := range map[string]struct{ text, want string }{
 		"error in the mapping":         {edit("subject:", "subjcet:"), "c"},

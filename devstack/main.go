@@ -14,7 +14,7 @@ import (
 	"signet/devstack/vaultserver"
 )
 
-const usage = `usage: devstack [run] [-data DIR] [-algorithm ALG | -algorithms LIST] [-rsa-bits N] [-signet PATH]
+const usage = `usage: devstack [run] [-data DIR] [-algorithm ALG | -algorithms LIST] [-rsa-bits N] [-no-watch] [-signet PATH]
        devstack server -dev [-dev-no-store-token] [-dev-root-token-id ID] [-dev-listen-address ADDR] [-storage DIR [-raft]] [-log-level LEVEL]
        devstack redis [-addr ADDR]
 
