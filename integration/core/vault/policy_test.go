@@ -44,6 +44,8 @@ vault:
 	vault.Must(t, http.MethodPut, head, map[string]any{"data": map[string]any{}})
 	vault.Must(t, http.MethodDelete, head, nil)
 	harness.Command{}.Run(t, "vault", "check", "--config", config).Want(t, 3, "was deleted", "signet vault init")
+	operator.Run(t, "vault", "init", "--config", config).Want(t, 1, "vault kv undelete -versions=1")
+	vault.Must(t, http.MethodPut, "signet-revocations/destroy/log/head", map[string]any{"versions": []int{1}})
 	operator.Run(t, "vault", "init", "--config", config).Want(t, 0)
 	operator.Run(t, "vault", "check", "--config", config).Want(t, 0)
 
