@@ -96,7 +96,7 @@ func TestFilesAreSelectedAgainAfterArchiving(t *testing.T) {
 			"days --until 2026-03-02":   "1 clean",
 		} {
 			c.deliver(time.Now())
-			out := c.interrupt(clitest.ExitOK, line, "auditor.records: reading", moveFiles)
+			out := c.interrupt(clitest.ExitOK, line, "auditor.vault_log: reading", moveFiles)
 			if !strings.Contains(out, "starting again") || strings.Count(out, result) != 1 {
 				t.Errorf("%s: want a second attempt and one result, got:\n%s", line, out)
 			}

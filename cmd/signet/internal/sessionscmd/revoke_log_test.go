@@ -133,7 +133,8 @@ func TestRevokeChoosesItsVaultLogin(t *testing.T) {
 				f.sessions(clitest.ExitOK, args...)
 			} else {
 				_, stderr := f.sessions(clitest.ExitFailed, args...)
-				clitest.WantContains(t, stderr, "none of this command's logins", "signet-key-operator")
+				clitest.WantContains(t, stderr, "none of this command's logins")
+				expect.Equal(t, "names the policy", strings.Contains(stderr, "signet-key-operator"), !c.overridden)
 				expect.Equal(t, "names the variable", strings.Contains(stderr, "unset VAULT_ADDR"), c.overridden)
 			}
 
