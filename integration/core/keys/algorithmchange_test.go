@@ -172,16 +172,18 @@ func (m *algorithmMigration) setRings(t *testing.T, lines string) {
 // requests may receive a 503, as they may after any change to its entry in clients.yaml.
 func (m *algorithmMigration) moveOtherClient(t *testing.T, ring, oldKID string) {
 	t.Helper()
+	reloads := func(replica int) float64 {
+		return m.stack.Signet(replica).Metric(t, "signet_clients_reloads_total", `result="ok"`)
+	}
+	before := [...]float64{reloads(0), reloads(1)}
 	file := filepath.Join(filepath.Dir(m.stack.Config(0)), "clients.yaml")
 	testutil.WriteFile(t, file+".new", doctest.Replace(t, file, string(testutil.ReadFile(t, file)), "id: other\n", "id: other\n    ring: "+ring+"\n"))
 	if err := os.Rename(file+".new", file); err != nil {
 		t.Fatal(err)
 	}
 	for i := range m.inService {
-		harness.Eventually(t, 20*time.Second, "the client moves to the new ring", func() bool {
-			resp := m.stack.Signet(i).PostJSON(t, "/v1/tokens", m.stack.Other, map[string]string{"subject": "user:bob"})
-			return resp.Status != http.StatusServiceUnavailable && harness.KID(t, resp.Want(t, http.StatusOK).String(t, "access_token")) != oldKID
-		})
+		// A token would not show the change, because the new ring is already the default.
+		harness.Eventually(t, 20*time.Second, "the replica reloads the clients", func() bool { return reloads(i) > before[i] })
 	}
 	if harness.KID(t, m.refresh(t)) == oldKID {
 		t.Error("the session did not follow its client to the new ring")
