@@ -43,14 +43,14 @@ func TestVersionDirective(t *testing.T) {
 	t.Parallel()
 	const value = `{"a":"no","b":"%YAML 1.2"}`
 	for head, want := range map[string]string{
-		"%YAML 1.1\n":                               value,
-		"%YAML 1.2\n":                               value,
-		"\ufeff%YAML 1.2\r\n":                       value,
-		"# a\n\n%YAML  1.2 # b\n":                   value,
+		"%YAML 1.1\n":             value,
+		"%YAML 1.2\n":             value,
+		"\ufeff%YAML 1.2\r\n":     value,
+		"# a\n\n%YAML  1.2 # b\n": value,
 		"%TAG ! tag:example.com,2027:\n%YAML 1.2\n": value,
-		"%YAML 1.20\n":                              "",
-		"%YAML 2.0\n":                               "",
-		"%YAML 1.2\n%YAML 1.2\n":                    "",
+		"%YAML 1.20\n":           "",
+		"%YAML 2.0\n":            "",
+		"%YAML 1.2\n%YAML 1.2\n": "",
 	} {
 		t.Run(head, func(t *testing.T) {
 			expect.Equal(t, "value", asJSON(head+"---\nm: {a: no, b: '%YAML 1.2'}\n"), want)

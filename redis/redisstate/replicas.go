@@ -268,8 +268,8 @@ func (r *Replicas) readClients(ctx context.Context, hash string) (map[string]cli
 		return nil, nil, err
 	}
 	var stored map[string]storedClient
-	if damaged := json.Unmarshal(text, &stored) != nil; damaged || stored == nil {
-		return nil, nil, nil
+	if err := json.Unmarshal(text, &stored); err != nil || stored == nil {
+		return nil, nil, nil //nolint:nilerr // the rest of the report is still usable
 	}
 
 	digests, roster := make(map[string]clients.Digest, len(stored)), make(clients.Roster, len(stored))

@@ -63,7 +63,7 @@ func readVaultKeys(ctx context.Context, login *cli.OperatorLogin, auditor *audit
 	}
 	ctx, cancel := context.WithTimeout(ctx, cli.CheckTimeout)
 	defer cancel()
-	conn, err := openAsAuditor(login, cli.CheckTimeout)
+	conn, err := openAsAuditor(ctx, login, cli.CheckTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func (o *revokeOptions) checkOutcomes(cmd *cobra.Command, outcomes []outcome) er
 	case len(unknown) > 0 && matched:
 		cli.Warnf(cmd, noSuchSession, strings.Join(unknown, ", "))
 	case len(unknown) > 0:
-		return fmt.Errorf(noSuchSession, strings.Join(unknown, ", "))
+		return fmt.Errorf(noSuchSession, strings.Join(unknown, ", ")) //nolint:staticcheck // Redis is a name
 	case missed && o.DryRun:
 		return outcomes[0].missed
 	case missed:
