@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,9 +21,9 @@ type Site struct {
 }
 
 // WarnIfRedisUnused warns about each site to whose Redis and key prefix no replica reports,
-// because any Redis accepts a revocation, and reports whether it warned. It takes up to a second
-// in total, so call it after revoking at all sites.
-func WarnIfRedisUnused(cmd *cobra.Command, sites ...Site) (warned bool) {
+// because any Redis accepts a revocation. It takes up to a second in total, so call it after
+// revoking at all sites.
+func WarnIfRedisUnused(cmd *cobra.Command, sites ...Site) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
 	defer cancel()
 	unused := make([]bool, len(sites))
@@ -39,7 +38,6 @@ func WarnIfRedisUnused(cmd *cobra.Command, sites ...Site) (warned bool) {
 				"compare name, rings and redis in %s with the replicas' configuration", strings.Join(s.Config.Redis.Addresses, ", "), s.Config.Path())
 		}
 	}
-	return slices.Contains(unused, true)
 }
 
 // isUnused reports whether Redis confirms that no replica has reported any of the site's rings.
