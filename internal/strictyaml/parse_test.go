@@ -47,7 +47,9 @@ func TestVersionDirective(t *testing.T) {
 		"%YAML 1.2\n":             value,
 		"\ufeff%YAML 1.2\r\n":     value,
 		"# a\n\n%YAML  1.2 # b\n": value,
+
 		"%TAG ! tag:example.com,2027:\n%YAML 1.2\n": value,
+
 		"%YAML 1.20\n":           "",
 		"%YAML 2.0\n":            "",
 		"%YAML 1.2\n%YAML 1.2\n": "",
