@@ -35,9 +35,12 @@ func CurrentBackend(t testing.TB) Backend {
 	if errVaultBin != nil {
 		t.Fatal(errVaultBin)
 	}
-	test, _, _ := strings.Cut(t.Name(), "/")
-	if _, ok := processTests.Load(test); ok || vaultBin.path != "" {
+	if vaultBin.path != "" {
 		return Process
+	}
+	test, _, _ := strings.Cut(t.Name(), "/")
+	if backend, ok := switched.Load(test); ok {
+		return backend.(Backend) //nolint:forcetypeassert // nothing else is stored
 	}
 	switch override := os.Getenv("SIGNET_TEST_BACKEND"); override {
 	case "":
@@ -55,28 +58,34 @@ func CurrentBackend(t testing.TB) Backend {
 	return Process
 }
 
-// processTests holds the names of the top-level tests that OnlyOn has switched from
-// containers to processes.
-var processTests sync.Map
+// switched maps the names of top-level tests to the backends that OnlyOn has chosen for them.
+var switched sync.Map
 
 // OnlyOn restricts a top-level test to the given backends. It must be called before the
 // test starts any server.
 //
-// If the run uses containers, a test that needs processes gets processes, so a run with
-// SIGNET_TEST_BACKEND=docker covers every test. With any other mismatch, the test is
-// skipped, even in strict mode.
+// If the run uses containers, a test that needs processes gets processes. If a strict run uses
+// bin/devstack, a test that needs containers gets containers. Either run therefore covers every
+// test. With any other mismatch, the test is skipped, even in strict mode.
 func OnlyOn(t testing.TB, backends ...Backend) {
 	t.Helper()
 	switch current := CurrentBackend(t); {
 	case slices.Contains(backends, current):
 	case current == Docker && slices.Contains(backends, Process):
-		if strings.Contains(t.Name(), "/") {
-			t.Fatal("call OnlyOn in the top-level test, because its subtests share one backend")
-		}
-		processTests.Store(t.Name(), true)
+		switchTo(t, Process)
+	case current == Process && slices.Contains(backends, Docker) && realtest.Strict() && vaultBin.path == "":
+		switchTo(t, Docker)
 	default:
 		t.Skipf("test requires one of the backends %v, but the current backend is %s", backends, current)
 	}
+}
+
+func switchTo(t testing.TB, backend Backend) {
+	t.Helper()
+	if strings.Contains(t.Name(), "/") {
+		t.Fatal("call OnlyOn in the top-level test, because its subtests share one backend")
+	}
+	switched.Store(t.Name(), backend)
 }
 
 func envOr(name, fallback string) string {

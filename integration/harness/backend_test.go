@@ -11,7 +11,7 @@ func TestOnlyOnSwitchesToProcesses(t *testing.T) {
 		t.Fatalf("a test that accepts containers got the backend %s", got)
 	}
 	t.Cleanup(func() {
-		processTests.Delete(t.Name())
+		switched.Delete(t.Name())
 		if t.Skipped() {
 			t.Error("the test was skipped")
 		}
@@ -22,4 +22,23 @@ func TestOnlyOnSwitchesToProcesses(t *testing.T) {
 			t.Errorf("got the backend %s, want process", got)
 		}
 	})
+}
+
+// CI uses processes, so it would otherwise skip the tests of the images unnoticed.
+func TestStrictRunSwitchesToContainers(t *testing.T) {
+	t.Setenv("SIGNET_TEST_BACKEND", string(Process))
+	OnlyOn(t, Process) // skips under -short, which a strict run forbids
+	t.Setenv("SIGNET_TEST_STRICT", "1")
+	t.Cleanup(func() {
+		switched.Delete(t.Name())
+		if t.Skipped() {
+			t.Error("the test was skipped")
+		}
+	})
+
+	OnlyOn(t, Docker)
+
+	if got := CurrentBackend(t); got != Docker {
+		t.Errorf("got the backend %s, want docker", got)
+	}
 }
