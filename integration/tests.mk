@@ -3,7 +3,7 @@
 
 TESTING := test test-quick test-containers test-race test-interop test-all test-long cover test-vault test-openbao soak
 MAINTAINING := fuzz test-cluster vulnerabilities bench bench-quick manifests images
-.PHONY: $(TESTING) $(MAINTAINING) announce-test print-build-flags print-test-gcflags
+.PHONY: $(TESTING) $(MAINTAINING) announce-test soak-models soak-servers print-build-flags print-test-gcflags
 
 # ---- Which packages run where ----
 
@@ -17,13 +17,20 @@ SEQUENTIAL := auditor/apilog auditor/reconcile internal/strictyaml
 
 # Simulations, failovers and checks of HTML layout are slow, so only `make test-long` runs them.
 LONG := ^TestLong
-LONG_PACKAGES = $(sort $(patsubst ./%/,%,$(dir $(shell find . -path './.*' -prune -o -path ./integration/interop -prune \
-  -o -name '*_test.go' -exec grep -l '^func TestLong' {} +))))
-# These packages' long tests have large inputs or drive a browser, so only `make soak` runs them
-# with the race detector.
+LONG_PACKAGES = $(call tests_with,^func TestLong)
+# These packages' long tests have large inputs or drive a browser, so they run without the race
+# detector.
 LONG_STATIC := integration/core/auditing auditor/logscan auditor/reconcile \
   auditor/report/page auditor/vaultlog cmd/signet/internal/clientcmd integration/tools/bench \
   internal/strictyaml server/status vaultkeys/signqueue
+
+# These packages' tests do more in a soak. Those of the MODELS need no server.
+SOAK_PACKAGES = $(addprefix ./,$(call tests_with,realtest\.(Soak|Cases)|(seeded|rapid)\.Check|SIGNET_SOAK))
+MODELS := ./auditor/reconcile ./vaultkeys/simulation
+
+# $(call tests_with,REGEXP) lists the directories, outside integration/interop, whose tests match.
+tests_with = $(sort $(patsubst ./%/,%,$(dir $(shell find . -path './.*' -prune -o -path ./integration/interop -prune \
+  -o -name '*_test.go' -exec grep -lE '$(1)' {} +))))
 
 # $(call packages,PATTERNS,EXCEPTIONS) lists the packages that match PATTERNS but not EXCEPTIONS.
 packages = $$($(GO) list $(1) | grep -vx $(addprefix -e signet/,$(subst ...,'.*',$(2))))
@@ -68,6 +75,9 @@ TEST = $(GO) test $(TEST_GCFLAGS) -vet=off -p $(shell expr $(CPUS) + 2) -paralle
 
 # The long tests use local processes, not containers, because some kill servers and restore disks.
 TEST_LONG = SIGNET_TEST_BACKEND=process $(GO) test $(TEST_GCFLAGS) -vet=off -run '$(LONG)' $(TESTFLAGS)
+
+# The pattern selects the long tests as well as the others.
+SOAK = $(TEST_LONG) -run . -p $(CPUS) -count=1 -timeout 60m
 
 # Without this, each package's tests would check again whether Vault needs to be rebuilt.
 $(TESTING): export SIGNET_DEVSTACK_BIN ?= $(CURDIR)/bin/devstack
@@ -161,15 +171,18 @@ test-openbao: ## run only a selection of those tests against OpenBao (SIGNET_OPE
 test-cluster: images ## run the Kubernetes guide on a cluster, which it does not create (SIGNET_TEST_KUBECONFIG=FILE SIGNET_TEST_LOAD_IMAGES=COMMAND)
 	$(STATIC) $(GO) test $(TEST_GCFLAGS) -tags cluster -vet=off -count=1 -timeout 30m -v $(ARGS) ./integration/cluster
 
-soak: build devstack ## run the property tests and the long tests at full size (100 rotations, 10,000 session histories, 10 failovers, 10,000 traced tokens), but no short tests of the manual's commands or the packages
-	SIGNET_SOAK=1 $(STATIC) $(TEST) -count=1 -timeout 60m $(addprefix ./,$(SEQUENTIAL))
-	SIGNET_SOAK=1 $(TEST) $(RACE) -count=1 -timeout 60m $(call packages_except,$(SEQUENTIAL) integration/shipped/manual integration/shipped/packaging)
-	SIGNET_SOAK=1 $(TEST_LONG) $(RACE) -p 1 -count=1 -timeout 60m -v $(addprefix ./,$(LONG_PACKAGES))
-# The race detector shortens these simulations.
-ifneq ($(RACE),)
-	SIGNET_SOAK=1 $(STATIC) $(TEST_LONG) -run '^TestLong(Simulation|RevocationsSurviveRandomFailures)$$' -count=1 -timeout 60m ./vaultkeys/simulation ./refresh
-endif
-	cd integration/interop && SIGNET_SOAK=1 $(TEST_LONG) $(RACE) -p 1 -count=1 -timeout 60m -v ./...
+# The race detector would take hours at this size, so the soak leaves it to `make test-all test-long`.
+soak: export SIGNET_SOAK ?= 1
+soak: build devstack ## run the packages with property tests or long tests that have a full size (100 rotations, 10,000 session histories, 10 failovers, 10,000 traced tokens), in under an hour
+	$(MAKE) -j 2 soak-models soak-servers
+
+# The models compute while the servers' tests wait. They have no timeouts that a low priority could trip.
+soak-models:
+	$(STATIC) nice -n 19 env $(SOAK) $(MODELS)
+
+soak-servers:
+	$(STATIC) $(TEST_LONG) -p 1 -parallel 2 -count=1 -timeout 60m -v $(filter ./integration/core/%,$(SOAK_PACKAGES))
+	$(STATIC) $(SOAK) $(filter-out ./integration/core/% $(MODELS),$(SOAK_PACKAGES))
 
 GOVULNCHECK_VERSION := v1.11.0
 

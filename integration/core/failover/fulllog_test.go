@@ -67,7 +67,7 @@ func (s *logoutSite) fillLog(t *testing.T) {
 func TestLongFullLog(t *testing.T) {
 	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	n := newNode(t, "redis")
 	servers, o := newStandalone(n), singleServer(n)
 	o.Times = &longLivedTokens

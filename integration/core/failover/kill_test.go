@@ -39,8 +39,7 @@ func replicaCount() int {
 // everySlot is the value of outage.affects when a single primary owns all keys.
 func everySlot(int) bool { return true }
 
-// parallelUnlessSoak marks t as parallel, because these tests spend most of their time
-// waiting. Soak tests are the exception: they measure timing, so they must run alone.
+// parallelUnlessSoak is for the tests that check [maxRecovery], which must run alone in a soak.
 func parallelUnlessSoak(t *testing.T) {
 	t.Helper()
 	if !realtest.Soak() {

@@ -96,7 +96,7 @@ func (l *sessionLoad) logOut() *revokedSession {
 // Redis server.
 func TestLongRedisMigration(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	from, to := newNode(t, "redis-old"), newNode(t, "redis-new")
 	migration := newRedisMigration(t, from, to)
 	stack := harness.New(t, &harness.Options{Replicas: 2, RedisServers: &harness.RedisServers{Addresses: []string{from.addr()}}})

@@ -137,7 +137,7 @@ func newDurableSite(t *testing.T, raft bool) (*logoutSite, *node) {
 
 func TestLongChecksOutlastRedisOutage(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	s, n := newDurableSite(t, false)
 	kinds := len(revocationKinds)
 	valid, before, meanwhile := s.newLogins(t, kinds), s.newLogins(t, kinds), s.newLogins(t, kinds)
@@ -172,7 +172,7 @@ func TestLongChecksOutlastRedisOutage(t *testing.T) {
 // A replica that cannot read the log still has Redis and its memory, until Redis changes.
 func TestLongRevocationsHoldWithoutVault(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	n := newNode(t, "redis")
 	servers, o := newStandalone(n), singleServer(n)
 	o.Times = &longLivedTokens
@@ -216,7 +216,7 @@ const logHead = "signet-revocations/data/log/head"
 func TestLongRedisOutageAfterLogLoss(t *testing.T) {
 	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process) // snapshots need integrated storage
-	parallelUnlessSoak(t)
+	t.Parallel()
 	s, n := newDurableSite(t, true)
 	vaultInit := func(flags ...string) {
 		harness.Command{VaultToken: s.Vault.RootToken}.Run(t, append([]string{"vault", "init", "--config", s.Config(1)}, flags...)...).Want(t, 0)

@@ -19,7 +19,7 @@ import (
 func TestLongRestoreRedis(t *testing.T) {
 	realtest.Long(t)
 	harness.OnlyOn(t, harness.Process, harness.Docker) // needs Vault's audit log
-	parallelUnlessSoak(t)
+	t.Parallel()
 	n := newNode(t, "redis")
 	options := singleServer(n)
 	options.Audit, options.RetryOn503 = true, true

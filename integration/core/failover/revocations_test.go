@@ -53,7 +53,7 @@ func (g *replicationGroup) awaitPromotion(t *testing.T) (notYet time.Time) {
 // In a planned failover, the old primary keeps accepting writes for a moment.
 func TestLongRevocationsOutlastPlannedFailover(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	g := newReplicationGroup(t)
 	g.onSentinels(t, "SENTINEL", "SET", masterName, "down-after-milliseconds", 10_000)
 	l := startLogouts(t, newLogoutSite(t, g.options()))
@@ -74,7 +74,7 @@ func TestLongRevocationsOutlastPlannedFailover(t *testing.T) {
 // from the servers and would bypass a proxy, so the test cuts links by withdrawing permissions.
 func TestLongRevocationsOutlastPartition(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	g := newReplicationGroup(t)
 	minority, majority := g.nodes[:2], g.nodes[2]
 	const user, password = "remote", "test-password"
@@ -110,7 +110,7 @@ func TestLongRevocationsOutlastPartition(t *testing.T) {
 
 func TestLongRevocationsOutlastTruncatedAOF(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	dir := t.TempDir()
 	n := newNode(t, "redis", "--appendonly", "yes", "--dir", dir)
 	l := startLogouts(t, newLogoutSite(t, singleServer(n)))
@@ -129,7 +129,7 @@ func TestLongRevocationsOutlastTruncatedAOF(t *testing.T) {
 // Redis runs empty for a while before it receives its backup.
 func TestLongRevocationsOutlastRestoredBackup(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	n := newNode(t, "redis")
 	l := startLogouts(t, newLogoutSite(t, singleServer(n)))
 	must(t, n.client.Save(t.Context()))
@@ -145,7 +145,7 @@ func TestLongRevocationsOutlastRestoredBackup(t *testing.T) {
 
 func TestLongRevocationsOutlastClusterFailover(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	c := newCluster(t)
 	l := startLogouts(t, newLogoutSite(t, harness.Options{RedisServers: &harness.RedisServers{Addresses: c.addresses(), Cluster: true}}))
 	c.waitReady(t)

@@ -96,7 +96,7 @@ func newRollbacks(t *testing.T, o harness.Options, servers topology) *rollbacks 
 func beginRollbacks(t *testing.T) {
 	t.Helper()
 	harness.OnlyOn(t, harness.Process) // snapshots need integrated storage
-	parallelUnlessSoak(t)
+	t.Parallel()
 }
 
 // run plays every round.

@@ -55,7 +55,7 @@ func (s *logoutSite) awaitRejected(t *testing.T, when string, logins []login) {
 // Redis loses revocations in ways that its INFO does not show.
 func TestLongRevocationsOutlastSilentLosses(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	n := newNode(t, "redis")
 	servers, o := newStandalone(n), singleServer(n)
 	o.Times = &longLivedTokens

@@ -12,7 +12,7 @@ import (
 // to before all revocations. The operator does nothing but restart the replicas.
 func TestLongRevocationsOutlastUpgradeAndRollback(t *testing.T) {
 	realtest.Long(t)
-	parallelUnlessSoak(t)
+	t.Parallel()
 	previous, current := harness.PreviousBinary(t), harness.SignetBinary(t)
 	steps := []struct {
 		name    string
