@@ -65,6 +65,7 @@ func TestRecordDeployment(t *testing.T) {
 	r.revoke(t)
 	r.federate(t)
 	r.refreshSession(t)
+	r.listFates(t)
 
 	dir := recordingDir(t, "deployments")
 	r.save(t, dir)
@@ -210,7 +211,7 @@ func (r *recorder) federate(t *testing.T) {
 	exchange := func(user, tokenType string) (access, refresh string) {
 		return r.tokens(t, r.replica.Post(t, "/oauth2/token", r.portal, url.Values{
 			"grant_type":           {"urn:ietf:params:oauth:grant-type:token-exchange"},
-			"subject_token":        {sign(user, map[string]any{"groups": []string{"staff"}, "act": map[string]string{"sub": "support"}})},
+			"subject_token":        {sign(user, map[string]any{"groups": []string{"staff"}, "email": user + "@example.com", "act": map[string]string{"sub": "support"}})},
 			"subject_token_type":   {"urn:ietf:params:oauth:token-type:id_token"},
 			"requested_token_type": {"urn:ietf:params:oauth:token-type:" + tokenType},
 		}))
@@ -240,6 +241,19 @@ func (r *recorder) refreshSession(t *testing.T) {
 	r.Time = time.Now().UTC()
 }
 
+// listFates notes why the sessions ended.
+func (r *recorder) listFates(t *testing.T) {
+	r.Fates = map[string][]fate{}
+	for _, subject := range []string{"user:alice", "user:bob", "user:carol", "idp:frank"} {
+		var list struct{ Sessions []fate }
+		decode(t, r.run(t, "sessions", "list", "--subject", subject, "--ended", "-o", "json"), &list)
+		if len(list.Sessions) == 0 {
+			t.Fatalf("%s has no session", subject)
+		}
+		r.Fates[subject] = list.Sessions
+	}
+}
+
 // save stops the replica and writes the fixture.
 func (r *recorder) save(t *testing.T, dir string) {
 	decode(t, r.run(t, "keys", "list", "-o", "json"), &r.KeyList)
@@ -248,6 +262,7 @@ func (r *recorder) save(t *testing.T, dir string) {
 		cache, _ := os.ReadFile(filepath.Join(stackDir, cacheFile)) // missing at first
 		return bytes.Contains(cache, []byte(r.KIDs[0])) && bytes.Contains(cache, []byte(r.KIDs[1]))
 	})
+	r.Reports = r.readRedis(t, "signet:seen:replicas*") // a replica that stops deletes its report
 	r.replica.Stop(t)
 
 	for name, source := range map[string]string{

@@ -2,6 +2,7 @@ package stored_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -39,9 +40,10 @@ var discard = slog.New(slog.DiscardHandler)
 type replica struct {
 	*issuer.Issuer
 
-	rings   *vaultkeys.Rings
-	clients *clients.Registry
-	state   *redisstate.State
+	rings    *vaultkeys.Rings
+	clients  *clients.Registry
+	state    *redisstate.State
+	sessions *refresh.Store
 }
 
 // undatedVault omits Vault's time from responses, because it would reveal a clock skew.
@@ -95,12 +97,12 @@ func (s *site) startReplica(t *testing.T) *replica {
 	registry, err := clients.Open(connect.ClientsConfig(cfg))
 	must(t, err)
 	sessions := connect.SessionsConfig(cfg, client, discard)
-	sessions.Keys, sessions.Guard, sessions.Timeout = macKeys, guard, maxWait
+	sessions.Keys, sessions.Guard, sessions.Timeout, sessions.Now = macKeys, guard, maxWait, now
 	sessions.PolicyFor = issuer.SessionPolicies(cfg.ClientDefaults(), registry)
 	store := refresh.New(sessions) // registers its kinds of revocation with the guard
 	must(t, guard.Sync(t.Context()))
 
-	return &replica{rings: rings, clients: registry, state: state, Issuer: issuer.New(issuer.Config{
+	return &replica{rings: rings, clients: registry, state: state, sessions: store, Issuer: issuer.New(issuer.Config{
 		Signer:    signer.New(signer.Config{Keys: rings, Backend: queue, Issuer: cfg.Issuer, MaxTTL: config.MaxTTLCap, ClockSkew: cfg.Keys.ClockSkew, Now: now}),
 		Sessions:  store,
 		Denylist:  state.Denied,
@@ -190,6 +192,10 @@ func (s *site) checkSharedState(t *testing.T) {
 			var ttl time.Duration
 			ttl, err = state.MaxTTLs.Largest(ctx, rest)
 			found = ttl == keyTimes.MaxTTL
+		case "signet:maxttl:" + esRing + ":":
+			var delay time.Duration
+			delay, err = state.PublishDelays.Largest(ctx, esRing)
+			found = delay == keyTimes.PublishDelay
 		case "signet:fence:":
 			_, found, err = state.Deactivations.Since(ctx, rest, 1)
 		case "signet:kid:":
@@ -223,6 +229,19 @@ func (s *site) checkSharedState(t *testing.T) {
 			t.Errorf("%s was not read: %v", name, err)
 		}
 	}
+}
+
+func (s *site) checkReplicaReport(t *testing.T) {
+	s.reset(t, s.Reports, s.Log)
+
+	reports, _, err := connect.SharedState(s.cfg, s.connectRedis(t), discard).Replicas.Read(t.Context())
+	must(t, err)
+	if len(reports) != 1 {
+		t.Fatalf("got %d reports, want 1", len(reports))
+	}
+	expect.Equal(t, "issuer", reports[0].Issuer, issuerURL)
+	expect.Equal(t, "published kids", slices.Sorted(slices.Values(reports[0].JWKS)), s.KIDs)
+	expect.Equal(t, "subjects of the clients", reports[0].Roster, s.startReplica(t).clients.Roster())
 }
 
 // splitKey splits the name of a Redis key after the part that says what it holds.
@@ -290,6 +309,29 @@ func (s *site) checkSessionList(t *testing.T) {
 		}
 		expect.Equal[any](t, "sid", sessions[0].SID, harness.Claims(t, s.Active["session"])["sid"])
 	}
+}
+
+func (s *site) checkFates(t *testing.T) {
+	r := s.startReplica(t)
+	bySID := func(a, b fate) int { return strings.Compare(a.SID, b.SID) }
+	for subject, want := range s.Fates {
+		fates, err := r.sessions.History(t.Context(), refresh.Owner{Subject: subject}, 0)
+		must(t, err)
+		text, err := json.Marshal(fates)
+		must(t, err)
+		var got []fate
+		decode(t, text, &got)
+
+		slices.SortFunc(got, bySID)
+		slices.SortFunc(want, bySID)
+		expect.Equal(t, "sessions of "+subject, got, want)
+	}
+}
+
+func (s *site) checkAddress(t *testing.T) {
+	subjects, err := s.startReplica(t).sessions.Subjects(t.Context(), "grace@example.com")
+	must(t, err)
+	expect.Equal(t, "subjects", subjects, []string{"idp:grace"})
 }
 
 // fromSession returns what an access token has from its session.

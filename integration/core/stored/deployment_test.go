@@ -57,10 +57,23 @@ type deployment struct {
 	VaultKeys map[string]json.RawMessage `json:"vault_keys"` // as transit/backup returns them, but decoded
 	AuditSalt string                     `json:"audit_salt"`
 
-	// Recordings before 0.22.0 lack the remaining members.
+	// Recordings before 0.22.0 lack these members.
 	Log       logSecrets          `json:"revocation_log"`
 	BeforeEnd map[string]redisKey `json:"before_end"` // the record of each session in Ended, while it was live
 	Federated federatedSession    `json:"federated"`
+
+	// Recordings before 0.23.0 lack these.
+	Fates   map[string][]fate   `json:"fates"`   // by subject
+	Reports map[string]redisKey `json:"reports"` // the running replica's report and clients
+}
+
+// A fate is a session in `signet sessions list --ended -o json`.
+type fate struct {
+	SID       string    `json:"sid"`
+	ClientID  string    `json:"client_id"`
+	CreatedAt time.Time `json:"created_at"`
+	EndedAt   time.Time `json:"ended_at"`
+	Ending    string    `json:"ending"`
 }
 
 // logSecrets holds the data of the revocation log's secrets, by name.
@@ -138,6 +151,13 @@ func checkDeployment(t *testing.T, dir string) {
 			check{"either store alone", s.checkEitherStore},
 			check{"federated session", s.checkFederatedSession},
 			check{"trace", s.checkTrace},
+		)
+	}
+	if s.Fates != nil {
+		checks = append(checks,
+			check{"fates", s.checkFates},
+			check{"email address", s.checkAddress},
+			check{"replica's report", s.checkReplicaReport},
 		)
 	}
 

@@ -15,7 +15,7 @@
 //	0.9.0   has the current policies, but sends no heads
 //	0.13.0  is the last whose records only anchors protect
 //	0.21.0  is the last without a revocation log, and whose sessions keep no restrictions
-//	0.22.0  has a canary that Vault rejected
+//	0.22.0  is the last without endings and email addresses, and has a canary that Vault rejected
 //
 // testdata/audithosts has the day results and the accept file of an audit host, with the generated
 // logs that it read. Release 0.20.0 accepts a token by its jti alone. Results of 0.16.0, the first
