@@ -53,7 +53,7 @@ func TestLongNightlyAuditOnHosts(t *testing.T) {
 	s.install(t, s.stack.Config(0), "")
 	s.giveAndReplaceLogin(t)
 	s.settle(t, "the installation")
-	s.run(t, auditHost, s.guide.BlockWith(t, "audit check")).Want(t, 0, "arrives in", "arrive from")
+	s.checkSetup(t)
 
 	for _, host := range []string{replicaHost, vaultHost} {
 		s.running[host].Stop(t)
@@ -120,7 +120,7 @@ func (s *ownerSite) giveAndReplaceLogin(t *testing.T) {
 	vault := s.stack.Vault
 	vault.Must(t, http.MethodPut, "sys/policies/acl/signet-operator", map[string]string{"policy": doctest.Read(t, "deploy/vault/operator.hcl").Text})
 	token := vault.NewToken(t, "signet-operator")
-	s.giveLogin(t, "SETUP_TOKEN", token).Want(t, 0, "created      role           auth/approle/role/signet-auditor")
+	s.guide.SampleOf(t, "SETUP_TOKEN").WantSamples(t, s.giveLogin(t, "SETUP_TOKEN", token).Output())
 
 	step := func(n int, oldnew ...string) string {
 		commands := s.guide.Code(t, "Replace the job's SecretID", n, oldnew...)
@@ -132,6 +132,21 @@ func (s *ownerSite) giveAndReplaceLogin(t *testing.T) {
 	if accessors := step(0); strings.Contains(accessors, old) {
 		t.Errorf("the SecretID with the accessor %s was not revoked:\n%s", old, accessors)
 	}
+}
+
+// checkSetup runs the guide's check. The guide for Kubernetes runs the same command in a Job.
+func (s *ownerSite) checkSetup(t *testing.T) {
+	t.Helper()
+	out := s.run(t, auditHost, s.guide.BlockWith(t, "audit check")).Want(t, 0).Stdout
+	out = strings.ReplaceAll(out, s.path(auditHost), "")
+
+	s.guide.SampleOf(t, "audit check",
+		"https://vault.example.com:8200", "http://"+s.stack.VaultLink.Addr,
+		"vault/2026-11-15/vault1.log", "recent/.../vault...",
+		"app1, app2", "signet-0").WantSamples(t, out)
+	doctest.Read(t, "docs/audit/kubernetes.md").SampleOf(t, "audit.sh check",
+		"/reports/days", "/var/lib/signet-audit",
+		"/logs/recent/20261115", "/srv/logs/recent/...").WantSamples(t, out)
 }
 
 // prepareVault sets up Vault's directories, rotation and audit devices.
@@ -244,9 +259,11 @@ func (s *ownerSite) recoverLostLines(t *testing.T, period string) {
 	runbook := doctest.Read(t, "docs/audit/lost-lines.md")
 	script := doctest.Replace(t, "restore.sh", doctest.Read(t, "docs/examples/audit/restore.sh").Text, "-g signet ", "")
 	for host, log := range map[string]string{replicaHost: "signet", vaultHost: "vault"} {
-		arguments := runbook.BlockWith(t, "restore.sh audit.example.com",
-			"sh restore.sh", "set --", "signet app1", log+" "+host, "20261115", time.Now().UTC().Format(dayDirectory))
-		s.run(t, auditHost, arguments+script).Want(t, 0, "restored recent/")
+		const command = "restore.sh audit.example.com"
+		today := time.Now().UTC().Format(dayDirectory)
+		arguments := runbook.BlockWith(t, command, "sh restore.sh", "set --", "signet app1", log+" "+host, "20261115", today)
+		out := s.run(t, auditHost, arguments+script).Want(t, 0).Stdout
+		runbook.SampleOf(t, command, "20261115/signet.app1", today+"/"+log+"."+host).WantSamples(t, out)
 	}
 	s.run(t, auditHost, s.auditing.BlockWith(t, "audit reconcile", "--since 2026-11-15 --until 2026-11-16", period+` --audit-device spare --vault-log "$SPARE/*"`),
 		"SPARE="+s.path(vaultHost, "var/log/vault-spare")).Want(t, exitClean, "no findings")

@@ -41,7 +41,9 @@ func TestCompromisedWorkloadRunbook(t *testing.T) {
 
 	var after string
 	section.Follow(t,
-		func(step doctest.Page) { in.term.run(t, "exec 2>&1\n"+step.BlockWith(t, "client disable")) },
+		func(step doctest.Page) {
+			step.WantSamples(t, in.term.run(t, "exec 2>&1\n"+step.BlockWith(t, "client disable")))
+		},
 		func(step doctest.Page) {
 			in.term.run(t, "exec 2>&1\n"+step.BlockWith(t, "serve --check")) // warns about the test's short intervals
 			harness.Eventually(t, time.Minute, "the workload is rejected", func() bool { return !authenticates() })

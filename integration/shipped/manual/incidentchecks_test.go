@@ -35,7 +35,7 @@ func checkClientsGetTokens(t *testing.T, procedure doctest.Page, term terminal, 
 
 	check := doctest.Read(t, "docs/incidents/README.md").WithIssuer(issuer).Section(t, "Check that clients get tokens")
 	testutil.WriteIn(t, term.dir, "secret", client.Secret+"\n")
-	wantSamples(t, check, term.awaitOutput(t, check.BlockWith(t, "signet token", "orders", client.ID), "exit code 0"))
+	check.WantSamples(t, term.awaitOutput(t, check.BlockWith(t, "signet token", "orders", client.ID), "exit code 0"))
 }
 
 func (in *incident) checkClients(t *testing.T, procedure doctest.Page) {

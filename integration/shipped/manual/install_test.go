@@ -50,7 +50,7 @@ func newGuidedHost(t *testing.T) *guidedHost {
 	redis := redistest.StartConfigured(t, doctest.Replace(t, "redis.conf", h.read(t, "redis/redis.conf"),
 		"/etc/redis", h.user.dir+"/redis", "/var/lib/redis", "DIR", "bind *", "bind 127.0.0.1", "tls-port 6379", "tls-port PORT"))
 	info := h.user.run(t, guide.BlockWith(t, "redis-cli", "$REDIS_PASSWORD", password, "6379 ", redis.Port+" ", "redis.example.com", "127.0.0.1"))
-	wantSamples(t, guide, strings.ReplaceAll(info, "\r", ""))
+	guide.WantSamples(t, strings.ReplaceAll(info, "\r", ""))
 
 	h.local = strings.NewReplacer(
 		doctest.ExampleIssuer, h.signet.URL, "http://127.0.0.1:8080", h.signet.URL,
@@ -82,8 +82,10 @@ func (h *guidedHost) start(t *testing.T, secret string) {
 	testutil.WriteIn(t, h.user.dir, "signet.yaml", withFreeOpsPort(t, h.read(t, "signet.yaml")))
 	h.user.start(t, "signet serve")
 	awaitToken(t, h.signet, harness.Client{ID: "app", Secret: secret})
-	wantSamples(t, guide, h.user.run(t, guide.BlockWith(t, "signet health")+guide.BlockWith(t, "curl", "SECRET", secret)))
-	h.user.run(t, "signet sessions list --subject user:alice") // fails unless Redis accepts Signet
+	out := h.user.run(t, guide.BlockWith(t, "signet health")+guide.BlockWith(t, "curl", "SECRET", secret))
+	guide.WantSamples(t, out)
+	doctest.Read(t, "docs/deploy/kubernetes.md").SampleOf(t, "port-forward").WantSamples(t, out) // the same request
+	h.user.run(t, "signet sessions list --subject user:alice")                                   // fails unless Redis accepts Signet
 }
 
 // TestDocumentedInstallation follows the guides as Vault's owner, up to a second replica, a
@@ -96,7 +98,7 @@ func TestDocumentedInstallation(t *testing.T) {
 
 	guide := h.section(t, "docs/deploy/install.md", "Install the first host")
 	out := h.screen(t, guide.BlockWith(t, "signet init", "SETUP_TOKEN", token))
-	wantSamples(t, guide, out)
+	guide.WantSamples(t, out)
 	h.start(t, printedSecret(t, out))
 
 	operator := h.user.withVault(h.vault, token)
@@ -109,7 +111,7 @@ func TestDocumentedInstallation(t *testing.T) {
 
 	guide = h.section(t, "docs/operate/clients.md", "Add a client for a new service")
 	out = h.screen(t, guide.BlockWith(t, "client add"))
-	wantSamples(t, guide, out)
+	guide.WantSamples(t, out)
 	orders := harness.Client{ID: "orders", Secret: printedSecret(t, out)}
 	harness.Eventually(t, time.Minute, "the replica issues a token to the new client", func() bool {
 		resp, err := h.signet.TryPost("/oauth2/token", orders, url.Values{"grant_type": {"client_credentials"}})
@@ -134,7 +136,7 @@ func TestDocumentedTicket(t *testing.T) {
 	out += h.user.run(t, guide.BlockWith(t, "ISSUER_ROLE_ID",
 		"ISSUER_ROLE_ID", roles[0][1], "ISSUER_WRAPPING_TOKEN", roles[0][2], "KEEPER_ROLE_ID", roles[1][1], "KEEPER_WRAPPING_TOKEN", roles[1][2]))
 	out += h.screen(t, "set +e\n"+guide.BlockWith(t, "signet vault check")+"test $? = 3")
-	wantSamples(t, guide, out)
+	guide.WantSamples(t, out)
 	h.wantCheckPassed(t, ".")
 	h.start(t, printedSecret(t, out))
 

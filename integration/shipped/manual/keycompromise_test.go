@@ -14,6 +14,7 @@ import (
 const compromiseSection = "Signing key compromise"
 
 // TestKeyCompromiseRunbook revokes all keys while Signet also publishes a former issuer's key.
+// It then revokes their replacement, which is the runbook's version 2.
 func TestKeyCompromiseRunbook(t *testing.T) {
 	t.Parallel()
 	harness.OnlyOn(t, harness.Process)
@@ -36,7 +37,13 @@ func TestKeyCompromiseRunbook(t *testing.T) {
 	})
 	in.Restart(t, in.host)
 
-	in.checkKeyGone(t, before)
+	ofVersion2 := in.host.ClientCredentials(t, in.Demo)
+	out := in.asKeyOperator(t).run(t, confirmed(section.BlockWith(t, "--version")))
+	section.SampleOf(t, "--version").WantSamples(t, out)
+
+	in.checkKeyGone(t, ofVersion2)
+	screen := in.asKeyOperator(t).screen(t, section.WithIssuer(in.host.URL).BlockWith(t, "jwks.json"))
+	wantScreen(t, section.SampleOf(t, "jwks.json", "XDckAyWR", "", "0G20fH5M", ""), screen)
 	in.checkClients(t, section)
 	expect.Equal(t, "published keys", in.host.KIDs(t), []string{harness.KID(t, in.host.ClientCredentials(t, in.Demo))})
 }

@@ -64,7 +64,7 @@ func TestLeakedSecretRunbookWithStaleReplica(t *testing.T) {
 
 	stale.StartSession(t, leaked, "user:intruder")
 	testutil.WriteFile(t, copied, testutil.ReadFile(t, edited))
-	wantText(t, "the second revocation", in.term.run(t, revoke), "have this host's clients")
+	section.SampleOf(t, "signet sessions revoke", "app1, app2", "signet-0, signet-1").WantSamples(t, in.term.run(t, revoke))
 
 	stale.Post(t, "/oauth2/token", leaked, url.Values{"grant_type": {"client_credentials"}}).Want(t, http.StatusUnauthorized)
 	wantNoText(t, "the sessions", in.term.run(t, "signet sessions list --client "+leaked.ID), "user:intruder")
@@ -113,7 +113,9 @@ func (in *incident) replaceLeakedSecret(t *testing.T) {
 		{"signet client secret", func() {
 			term := in.term
 			term.checkStderr = nil // the validation warns about the test's short intervals
-			in.loginService.Secret = printedSecret(t, term.run(t, block("--replace")))
+			out := term.run(t, block("--replace"))
+			section.SampleOf(t, "--replace").WantSamples(t, out)
+			in.loginService.Secret = printedSecret(t, out)
 		}},
 		{"Deploy `clients.yaml`", func() {}}, // the replica reads the edited file, and the next step waits for that
 		{"signet sessions revoke", func() { in.term.run(t, confirmed(block("signet sessions revoke"))) }},

@@ -19,9 +19,13 @@ import (
 
 const logoutSection = "Log out all users"
 
+// logOutAllUsers runs the command, and compares its output with both procedures that show it.
 func (in *incident) logOutAllUsers(t *testing.T) {
 	t.Helper()
-	in.term.run(t, confirmed(in.page.Section(t, logoutSection).Commands(t)))
+	out := in.term.run(t, confirmed(in.page.Section(t, logoutSection).Commands(t)))
+	for _, title := range []string{logoutSection, stolenSection} {
+		in.page.Section(t, title).SampleOf(t, "sessions revoke-all", "10s", harness.RefreshInterval.String()).WantSamples(t, out)
+	}
 }
 
 // TestLogoutRunbook refreshes a stolen session between the two writes to Vault, when the replica

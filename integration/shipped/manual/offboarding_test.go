@@ -74,10 +74,12 @@ func TestOffboardingRunbookForUser(t *testing.T) {
 	harness.OnlyOn(t, harness.Process)
 	in := newIncident(t, false)
 	section := in.page.Section(t, "Offboarding")
-	const subject = "user:alice@example.com"
+	const subject, otherSubject = "user:alice@example.com", "alice@example.com"
 	_, hers := in.host.StartSession(t, in.loginService, subject)
+	in.host.StartSession(t, in.loginService, otherSubject)
 
-	in.term.run(t, strings.TrimSpace(section.BlockWith(t, "sessions revoke --email"))+" --yes")
+	out := in.term.run(t, confirmed(section.BlockWith(t, "revoke --email")))
+	section.SampleOf(t, "revoke --email", "user:alice", subject, "okta:00u4d", otherSubject).WantSamples(t, out)
 	in.host.Refresh(t, in.loginService, hers).Want(t, http.StatusBadRequest)
 
 	_, withoutAddress := in.host.StartSession(t, in.loginService, "user:alice")

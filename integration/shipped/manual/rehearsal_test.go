@@ -69,6 +69,11 @@ func TestRehearsal(t *testing.T) {
 			sample.Text = doctest.Replace(t, section.Name, section.Text,
 				"a manually created Vault token from 10.0.0.17) at", c.sender+" from 127.0.0.1) at...")
 			wantScreen(t, sample, screen)
+			wantScreen(t, doctest.Read(t, "docs/audit/using.md").SampleOf(t, "audit status",
+				"/srv/logs/recent/20261115/vault.vault1.audit.log", "logs/recent/.../vault.vault1",
+				", signet-1", "",
+				"days    0", "days ...", // the test may run at midnight
+				"a root token from 10.0.0.17) at", c.sender+" from 127.0.0.1) at..."), screen)
 			wantWatchMetrics(t, watch)
 			id := regexp.MustCompile(`signet audit accept (\S+)`).FindStringSubmatch(screen)
 			if id == nil {
@@ -78,6 +83,8 @@ func TestRehearsal(t *testing.T) {
 			auditHost.run(t, section.BlockWith(t, "ALARM_ID", "ALARM_ID", id[1]))
 
 			wantText(t, "step 2 after step 3", auditHost.screen(t, showStatus), "\nno alarms; ")
+			onKubernetes := doctest.Read(t, "docs/audit/kubernetes.md").Section(t, "Set up the chart's job")
+			wantScreen(t, onKubernetes.SampleOf(t, "audit.sh status", "/logs/recent/20261115", "logs/recent/..."), auditHost.run(t, showStatus))
 			wantText(t, "a reconciliation", auditHost.screen(t, "signet audit reconcile "+period), "\nno findings\n")
 			wantText(t, "the report", auditHost.run(t, "signet audit report --reconcile --out report.html "+period), "To review")
 		})

@@ -53,7 +53,8 @@ var varying = map[string]*regexp.Regexp{
 // randomID matches a column with a jti or a session ID.
 var randomID = regexp.MustCompile(`(?m)(^|  )[\w-]{22}  `)
 
-// wantScreen is like wantSamples, but the samples may have their own times, counts and IDs.
+// wantScreen is like [doctest.Page.WantSamples], but the samples may have their own times,
+// counts and IDs.
 func wantScreen(t *testing.T, page doctest.Page, screen string) {
 	t.Helper()
 	mask := func(text string) string {
@@ -64,7 +65,7 @@ func wantScreen(t *testing.T, page doctest.Page, screen string) {
 		return text
 	}
 	page.Text = mask(page.Text)
-	wantSamples(t, page, mask(screen))
+	page.WantSamples(t, mask(screen))
 }
 
 func TestKeyRotationSamples(t *testing.T) {
@@ -98,6 +99,16 @@ func TestSessionSamples(t *testing.T) {
 
 	jsonSamples{}.want(t, "response", string(refreshed.Body), page.BlockWith(t, `"refresh_token"`))
 	wantScreen(t, page, screen)
+}
+
+func TestNewClientSample(t *testing.T) {
+	t.Parallel()
+	const command = "signet client new"
+	page := doctest.Read(t, "docs/deploy/kubernetes.md").Section(t, "Request the first token")
+
+	screen := newTerminal(t, t.TempDir()).screen(t, page.BlockWith(t, command))
+
+	page.SampleOf(t, command).WantSamples(t, screen)
 }
 
 func TestCommandJSONSamples(t *testing.T) {

@@ -54,7 +54,10 @@ func TestStolenCredentialsRunbook(t *testing.T) {
 				{"Isolate the compromised host", lockOut},
 				{"all Vault tokens of the", in.revokeLogins},
 				{"#log-out-all-users)", func() { in.logOutAllUsers(t) }},
-				{"signet keys revoke --all", func() { in.asKeyOperator(t).run(t, confirmed(section.BlockWith(t, "signet keys revoke"))) }},
+				{"signet keys revoke --all", func() {
+					out := in.asKeyOperator(t).run(t, confirmed(section.BlockWith(t, "signet keys revoke")))
+					section.SampleOf(t, "signet keys revoke", "Version 3", "Version 2").WantSamples(t, out)
+				}},
 				{"#leaked-client-secret)", func() {
 					in.awaitNewKey(t, before) // so that the attacker has something to lose
 					in.replaceLeakedSecret(t)
@@ -170,7 +173,10 @@ func (in *incident) useAppRole(t *testing.T) (lockOut func()) {
 
 	operator := in.asOperator(t)
 	in.revokeLogins = func() {} // one command does both
-	return func() { operator.run(t, confirmed(in.page.BlockWith(t, "--for HOST", "HOST", "app2"))) }
+	return func() {
+		out := operator.run(t, confirmed(in.page.BlockWith(t, "--for HOST", "HOST", "app2")))
+		in.page.SampleOf(t, "--for HOST", "ee9f68e3-e037-2a0b-38b3-22244b454768", "...-...", "tokens   3", "tokens ...").WantSamples(t, out)
+	}
 }
 
 // switchMethod replaces the legitimate replica with one that uses an auth method other than

@@ -21,7 +21,7 @@ func TestStolenTokenRunbook(t *testing.T) {
 	in.checkToken(t, stolen, "accepted")
 
 	wantText(t, "the first list", in.term.run(t, list), sid)
-	in.term.run(t, confirmed(revoke))
+	section.WantSamples(t, in.term.run(t, confirmed(revoke)))
 
 	wantNoText(t, "the second list", in.term.run(t, list), sid)
 	in.checkToken(t, stolen, "rejected")

@@ -41,7 +41,7 @@ func TestTutorialOnTerminal(t *testing.T) {
 	out := RunShell(t, dir, NeedPyJWT(t)+onTerminal, "COMMANDS="+setWidth+quickStart.Commands(t)+page.Commands(t), "NO_COLOR=1")
 
 	out = strings.ReplaceAll(out, "\r", "")
-	wantSamples(t, quickStart, out)
+	quickStart.WantSamples(t, out)
 	wantTutorialOutput(t, page, out)
 }
 
@@ -97,29 +97,8 @@ func checkoutWith(t *testing.T, devstack *harness.Devstack) string {
 // sample cannot express.
 func wantTutorialOutput(t *testing.T, page doctest.Page, output string) {
 	t.Helper()
-	wantSamples(t, page, output)
+	page.WantSamples(t, output)
 
 	_, afterRetirement, _ := strings.Cut(output, `"min_decryption_version":2`)
 	expect.Equal(t, "ES256 keys in the JWKS", strings.Count(afterRetirement, `"alg":"ES256"`), 1)
-}
-
-// wantSamples checks that output has the lines of the page's text blocks, in order. In a
-// sample, "..." matches any text within a line.
-func wantSamples(t *testing.T, page doctest.Page, output string) {
-	t.Helper()
-	samples := page.Blocks("text")
-	if len(samples) == 0 {
-		t.Fatalf("%s has no sample output", page.Name)
-	}
-	remaining := output
-	for _, sample := range samples {
-		for line := range strings.Lines(sample) {
-			pattern := strings.Join(strings.Fields(regexp.QuoteMeta(line)), " +")
-			match := regexp.MustCompile("(?m)^ *" + strings.ReplaceAll(pattern, `\.\.\.`, ".*") + " *$").FindStringIndex(remaining)
-			if match == nil {
-				t.Fatalf("no line matches %q in the remaining output:\n%s", line, remaining)
-			}
-			remaining = remaining[match[1]:]
-		}
-	}
 }
