@@ -14,7 +14,7 @@ spec:
       volumeMounts: [{name: token, mountPath: /run/orders, readOnly: true}]
   initContainers:
     - name: token
-      image: registry.example.com/signet:0.22.0
+      image: registry.example.com/signet:0.23.0
       args: [token, --issuer=https://tokens.example.com, --audience=https://billing.example.com, --assertion-file=/run/identity/token, --out=/run/orders/token]
       restartPolicy: Always
       startupProbe:
