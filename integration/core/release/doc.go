@@ -8,9 +8,9 @@
 //	go test ./integration/core/release -run Golden -update
 //
 // The command never removes a fact. Run the tests several times before you commit its result, and
-// take back any addition that does not hold in every run. To break something that the manual
-// showed, change its line by hand, and give the upgrade step in the changelog. Any other line
-// may change too.
+// take back any addition that does not hold in every run, such as the dates of open days. To break
+// something that the manual showed, change its line by hand, and give the upgrade step in the
+// changelog. Any other line may change too.
 //
 // TestLongMixedVersions runs the previous release beside the current binary, against one Vault
 // and one Redis.
