@@ -1,6 +1,7 @@
 package issuer_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -129,4 +130,70 @@ func TestExchangeWaitsAfterLogoutOnOtherDevice(t *testing.T) {
 		}
 		expect.Equal(t, "active", h.isActive("portal", response.AccessToken), true)
 	}
+}
+
+// The provider's clock is ahead, so its token passes a revocation that would cover the new one.
+func TestExchangeWaitsAfterItsUserIsRevoked(t *testing.T) {
+	t.Parallel()
+	h := newUserHarness(t)
+	h.revokeOwner(refresh.Owner{Subject: h.alice().Subject})
+	h.advance(time.Second)
+	user := h.alice()
+	user.IssuedAt = user.IssuedAt.Add(skew)
+
+	_, err := h.exchangeFederated(user, issuer.TokenRequest{})
+	h.wantDescription(t, err, issuer.Unavailable, "would also revoke the new token")
+
+	h.advance(skew)
+	if _, err := h.exchangeFederated(user, issuer.TokenRequest{}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The provider's clock is behind, so its logout is dated before the exchange that it follows.
+func TestLogoutWithinClockSkewRevokesExchangedToken(t *testing.T) {
+	t.Parallel()
+	h := newUserHarness(t)
+	user := h.alice()
+	user.SessionLogins = []string{"without sid"}
+	h.advance(time.Minute)
+	response, err := h.exchangeFederated(user, issuer.TokenRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	revocation := assertion.LoginRevocation{Name: user.SessionLogins[0], Until: h.clock().Add(-skew)}
+	if err := h.Logout(t.Context(), assertion.Logout{Revocations: []assertion.LoginRevocation{revocation}}, h.caller("portal").Origin.Record()); err != nil {
+		t.Fatal(err)
+	}
+
+	expect.Equal(t, "active", h.isActive("portal", response.AccessToken), false)
+}
+
+// A checkRecorder notes, for each check of a token, whether it may do without Redis.
+type checkRecorder struct {
+	issuer.Sessions
+
+	logSuffices []bool
+}
+
+func (r *checkRecorder) Denied(ctx context.Context, t refresh.AccessToken) (bool, error) {
+	r.logSuffices = append(r.logSuffices, t.LogSuffices)
+	return r.Sessions.Denied(ctx, t)
+}
+
+// In a cluster, the shard that has a token's revocation can fail while the exchange's other reads succeed.
+func TestExchangeNeedsRedisForBothTokens(t *testing.T) {
+	t.Parallel()
+	var checks checkRecorder
+	h := newHarness(t, func(c *issuer.Config) { checks.Sessions, c.Sessions = c.Sessions, &checks })
+	addServices(h)
+	h.changePolicy("shop", func(e *clientsfile.Entry) { e.Grants = append(e.Grants, "client_credentials") })
+
+	request := issuer.TokenRequest{Token: h.tokenWithoutSession(), ActorToken: h.clientToken("shop", issuer.TokenRequest{})}
+	if _, err := h.Token(t.Context(), h.caller("shop"), clients.GrantTokenExchange, request); err != nil {
+		t.Fatal(err)
+	}
+
+	expect.Equal(t, "the log suffices", checks.logSuffices, []bool{false, false})
 }

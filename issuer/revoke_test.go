@@ -1,9 +1,12 @@
 package issuer_test
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"signet/issuer"
+	"signet/redis/redisstate"
 	"signet/testutil/expect"
 )
 
@@ -42,4 +45,20 @@ func TestRevokeAnotherClientsToken(t *testing.T) {
 			expect.Equal(t, "refresh token revoked", !h.isActive("phone", session.RefreshToken), c.wantRevoked)
 		})
 	}
+}
+
+// An unloggedDenylist revokes in Redis, but cannot write to the revocation log.
+type unloggedDenylist struct{ issuer.Denylist }
+
+func (unloggedDenylist) Deny(context.Context, string, time.Duration) error {
+	return redisstate.ErrNotLogged
+}
+
+func TestUnloggedRevocationSaysThatItTookEffect(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, func(c *issuer.Config) { c.Denylist = unloggedDenylist{c.Denylist} })
+
+	err := h.Revoke(t.Context(), h.caller("login"), h.tokenWithoutSession())
+
+	h.wantDescription(t, err, issuer.Unavailable, "took effect")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
+	"signet/refresh"
 	"signet/testutil"
 	"signet/testutil/expect"
 )
@@ -58,6 +59,31 @@ func TestFrozenShardDoesNotUseUpTheOthersTime(t *testing.T) {
 	w.must(p.guard.Await(ctx))
 }
 
+// A cluster's denylist is read in a round trip of its own.
+func TestFirstCheckInRestoredClusterKnowsRevokedToken(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 2)
+	w.must(w.start().denied.Deny(t.Context(), "revoked", time.Hour))
+	for _, s := range w.shards {
+		s.FlushAll()
+	}
+
+	denied, err := w.start().Denied(t.Context(), refresh.AccessToken{ID: "revoked", Subject: "orders", ClientID: "orders"})
+
+	w.must(err)
+	expect.Equal(t, "denied", denied, true)
+}
+
+// The next check would skip the cursors.
+func TestCanceledCheckIsNotTakenForDeadShards(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 2)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	w.wantError(w.startCommand().guard.Await(ctx), context.Canceled)
+}
+
 // The client already has a connection to the replica, from which it reads the slot map.
 func TestClusterReplicaIsMetOnlyOnceItIsPromoted(t *testing.T) {
 	t.Parallel()
@@ -99,4 +125,5 @@ func TestLogoutOfAllUsersReportsUnreachableCluster(t *testing.T) {
 	logErr, redisErr := p.guard.RecordLogoutAll(t.Context(), time.Now())
 	w.must(logErr)
 	w.wantError(redisErr, errInjected)
+	w.wantError(p.guard.Sync(t.Context()), errInjected)
 }

@@ -2,14 +2,21 @@ package refresh_test
 
 import (
 	"context"
+	"math"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"signet/redis/redisstate"
+	"signet/testutil"
 	"signet/testutil/expect"
+	"signet/vaultkeys/revocationlog"
+	"signet/vaultkeys/vaultapi"
 )
 
 // A load balancer sends new connections to the promoted server, and leaves the others open.
@@ -51,6 +58,7 @@ func TestChangedRedisWaitsForOneReadAndNoWrite(t *testing.T) {
 		}
 		w.wantUnavailable(p, u)
 		expect.Equal(t, "untrusted", p.guard.Status().Untrusted, true)
+		expect.Equal(t, "gauge", testutil.MetricSum(t, p.metrics, "signet_redis_untrusted_servers"), 1)
 
 		w.vault.Seal(false)
 		reads, writes := w.vault.Calls("read", logPath+"/head"), w.vault.Calls("write", logPath+"/head")
@@ -96,4 +104,82 @@ func TestNewConnectionToServerWithoutIdentityWaitsForNothing(t *testing.T) {
 
 	w.must(second.poll(t.Context()))
 	w.wantAccess(second, u, sessionlessToken)
+}
+
+func TestChangedRedisIsNeverTrustedUnidentified(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*shard){
+		"INFO fails":      func(s *shard) { s.failNext(math.MaxInt, "INFO") },
+		"it is a replica": func(s *shard) { s.with(func() { s.readOnly = true }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			p := w.startSynced()
+			u := w.mustLogIn(p)
+			w.vault.Seal(true)
+
+			change(w.shards[0])
+			w.shards[0].restart()
+
+			w.wantUnavailable(p, u)
+		})
+	}
+}
+
+// Redis responds, and has a revocation that the log lacks.
+func TestLogDoesNotTakeThePlaceOfUntrustedRedis(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.startSynced()
+	u := w.mustLogIn(p)
+	w.vault.Seal(true)
+	w.wantError(named("access token").revoke(t.Context(), w.startCommand(), u), redisstate.ErrNotLogged)
+	w.vault.Seal(false)
+	w.shards[0].restart()
+
+	var failed atomic.Bool
+	w.vault.Fail(func(string, string) error {
+		if !failed.Swap(true) {
+			return vaultapi.ErrUnavailable
+		}
+		return nil
+	})
+	_, err := p.Denied(t.Context(), u.token)
+
+	w.wantError(err, redisstate.ErrUntrusted)
+}
+
+func TestDoubtAboutRedisSpeedsUpReadsOfTheLog(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		noInfo  bool
+		trouble func(*shard)
+		want    bool
+	}{
+		"none":                          {false, func(*shard) {}, false},
+		"a change":                      {false, (*shard).restart, true},
+		"a connection without identity": {true, (*shard).restart, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1) // its listener would keep the bubble's time from passing
+			w.shards[0].with(func() { w.shards[0].noInfo = c.noInfo })
+			synctest.Test(t, func(t *testing.T) {
+				w.t = t
+				p := w.startSynced()
+				ctx, stop := context.WithCancel(t.Context())
+				var running sync.WaitGroup
+				running.Go(func() { _ = p.log.Run(ctx) })
+				time.Sleep(2 * revocationlog.PollInterval)
+
+				c.trouble(w.shards[0])
+				w.must(p.guard.Sync(ctx))
+				before := p.log.NextSync()
+				time.Sleep(revocationlog.PollInterval / 2)
+
+				expect.Equal(t, "read several times", p.log.NextSync()-before > 1, c.want)
+				stop()
+				running.Wait()
+			})
+		})
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"signet/refresh"
 	"signet/testutil/expect"
 	"signet/vaultkeys/revocationlog"
+	"signet/vaultkeys/vaultapi"
 	"signet/vaultkeys/vaulttest"
 )
 
@@ -78,6 +79,7 @@ func TestWhatCursorOfPreviousReleaseEnforcesStaysEnforced(t *testing.T) {
 		"after the dropped entry": {`{"position":{"log":"x","segment":9},"evicted":%d}`, everything},
 		"without a position":      {`{"evicted":%d}`, everything},
 		"malformed":               {`{"lost":"%d"}`, everything},
+		"partly malformed":        {`{"lost":%d,"server":1}`, everything},
 		"a time far ahead":        {`{"lost":9%d,"logout_all":9%[1]d}`, everything},
 	} {
 		for _, shards := range []int{1, 3} {
@@ -162,4 +164,91 @@ func TestRefreshNeedsTheCursor(t *testing.T) {
 	})
 
 	w.wantError(u.refresh(t.Context(), p), errInjected)
+}
+
+func TestTimeOfALossAllowsForClockSkew(t *testing.T) {
+	t.Parallel()
+	const head = `{"v":1,"log":"x","n":9,"first":9,"writes":[{"tag":"t"}],"loss":{"last":{"log":"x","segment":2},"at":7,"expires":9999999999}}`
+	const skew = 10 * time.Minute
+	ahead := time.Now().Add(revocationlog.MaxTimeAhead + skew/2).UnixMilli()
+	for name, c := range map[string]struct{ segment, lost, want int64 }{
+		"before the dropped entry": {1, 0, 7 + skew.Milliseconds()},
+		"after the dropped entry":  {9, 0, 0},
+		"with a later time":        {1, ahead, ahead},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			w.skew = skew
+			_, err := w.vault.Write(t.Context(), logPath+"/head", map[string]any{"data": map[string]string{"segment": head}}, nil)
+			w.must(err)
+			w.must(w.shards[0].Set(cursorKey, fmt.Sprintf(`{"position":{"log":"x","segment":%d},"lost":%d}`, c.segment, c.lost)))
+
+			expect.Equal(t, "time", w.startSynced().guard.RevokedBefore("any"), c.want)
+		})
+	}
+}
+
+func TestCursorOfAnotherTypeStopsNoCheck(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	u := w.mustLogIn(w.start())
+	w.shards[0].HSet(cursorKey, "a", "b")
+
+	w.wantAccess(w.start(), u, everything)
+}
+
+func TestLogoutOfAllUsersTakesEffectWhileVaultIsDown(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.startSynced()
+	u := w.mustLogIn(p)
+	w.vault.Seal(true)
+
+	logErr, redisErr := w.startCommand().guard.RecordLogoutAll(t.Context(), time.Now())
+	w.wantError(logErr, vaultapi.ErrSealed)
+	w.must(redisErr)
+
+	for range 2 {
+		w.wantError(p.guard.Sync(t.Context()), vaultapi.ErrSealed)
+	}
+	w.wantAccess(p, u, 0)
+	expect.Equal(t, "calls of OnLogoutAll", p.logoutsOfAll.Load(), 1)
+}
+
+func TestLogoutOfAllUsersReportsTheCursorsFailure(t *testing.T) {
+	t.Parallel()
+	for command, wantOfSync := range map[string]error{"get": errInjected, "evalsha": nil} {
+		t.Run(command, func(t *testing.T) {
+			w := newWorld(t, 1)
+			p := w.startHooked(func(cmd redis.Cmder, send func() error) error {
+				if cmd.Name() == command {
+					return errInjected
+				}
+				return send()
+			})
+
+			logErr, redisErr := p.guard.RecordLogoutAll(t.Context(), time.Now())
+
+			w.must(logErr)
+			w.wantError(redisErr, errInjected)
+			w.wantError(p.guard.Sync(t.Context()), wantOfSync) // checks can use a server that only rejects writes
+		})
+	}
+}
+
+func TestOnlyTheFirstCheckReadsTheCursor(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	u := w.mustLogIn(w.start())
+	var reads atomic.Int32
+	p := w.startHooked(func(cmd redis.Cmder, send func() error) error {
+		if cmd.Name() == "get" && cmd.Args()[1] == cursorKey {
+			reads.Add(1)
+		}
+		return send()
+	})
+
+	w.wantAccess(p, u, everything)
+
+	expect.Equal(t, "reads", reads.Load(), 1)
 }

@@ -1,6 +1,7 @@
 package refresh_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -132,8 +133,9 @@ func TestFullLogDoesNotTakeThePlaceOfRedis(t *testing.T) {
 func TestLogDoesNotTakeThePlaceOfDamagedTime(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func(*shard, string){
-		"text": func(s *shard, key string) { _ = s.Set(key, "junk") },
-		"type": func(s *shard, key string) { s.Del(key); s.HSet(key, "a", "b") },
+		"text":  func(s *shard, key string) { _ = s.Set(key, "junk") },
+		"range": func(s *shard, key string) { _ = s.Set(key, strings.Repeat("9", 20)) },
+		"type":  func(s *shard, key string) { s.Del(key); s.HSet(key, "a", "b") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1)
@@ -167,4 +169,70 @@ func TestRedisThatRejectsWritesKeepsServingChecks(t *testing.T) {
 	}
 	w.wantAccess(second, revoked, sessionlessToken)
 	w.wantAccess(second, other, everything)
+}
+
+func TestExchangeNeedsACurrentRedis(t *testing.T) {
+	t.Parallel()
+	for name, trouble := range map[string]func(*world){
+		"down":      func(w *world) { w.shards[0].setDown(true) },
+		"untrusted": func(w *world) { w.vault.Seal(true); w.shards[0].restart() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			p := w.startSynced()
+			u := w.mustLogIn(p)
+
+			trouble(w)
+
+			w.wantError(p.CheckNew(t.Context(), u.token), refresh.ErrUnavailable)
+			w.wantError(p.CheckNew(t.Context(), u.sessionless), refresh.ErrUnavailable)
+		})
+	}
+}
+
+func TestFailureOfTheFirstOfSeveralRevocationsIsReported(t *testing.T) {
+	t.Parallel()
+	for name, revoke := range map[string]func(context.Context, *process) error{
+		"logouts": func(ctx context.Context, p *process) error {
+			_, err := p.RevokeLogin(ctx, refresh.Logout{Name: "a", Until: time.Now()}, refresh.Logout{Name: "b", Until: time.Now()})
+			return err
+		},
+		"owners": func(ctx context.Context, p *process) error {
+			_, _, err := p.RevokeEach(ctx, []refresh.Owner{{Subject: "a"}, {Subject: "b"}})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			p := w.startSynced()
+			w.shards[0].failNext(1, "EVALSHA")
+
+			w.wantError(revoke(t.Context(), p), redisstate.ErrOnlyLogged)
+		})
+	}
+}
+
+func TestIncompleteCountOfTheFirstOwnerIsReported(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.startSynced()
+	w.vault.Hook(func(context.Context, string, string) { w.shards[0].failNext(2, "ZRANGE") })
+
+	_, more, err := p.RevokeEach(t.Context(), []refresh.Owner{{Subject: "a"}, {Subject: "b"}})
+
+	w.must(err)
+	expect.Equal(t, "more", more, true)
+}
+
+func TestFirstCheckWithoutRedisReadsTheLogOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	u := w.mustLogIn(w.start())
+	w.shards[0].setDown(true)
+	p := w.start()
+
+	_, err := p.Denied(t.Context(), u.token)
+
+	w.must(err)
+	expect.Equal(t, "reads", p.log.NextSync()-1, 1)
 }

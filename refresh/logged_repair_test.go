@@ -12,6 +12,7 @@ import (
 	"signet/testutil"
 	"signet/testutil/expect"
 	"signet/vaultkeys/revocationlog"
+	"signet/vaultkeys/vaultapi"
 )
 
 // A command's checks use only Redis, so they show what a replica has copied.
@@ -82,6 +83,54 @@ func TestCopyTakesOneSegmentAtATimeAndOutlastsFailures(t *testing.T) {
 	expect.Equal(t, "another copy is due", p.guard.Status().Copying, true)
 }
 
+func TestCopyContinuesAfterAFailedReadOfTheLog(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	restore := w.shards[0].backUp()
+	const logouts = 8 // some are in a bucket
+	w.logOut(w.startSynced(), logouts)
+	restore()
+	p := w.start()
+	w.must(p.guard.Await(t.Context()))
+	w.must(p.poll(t.Context()))
+
+	w.vault.Seal(true)
+	w.wantError(p.guard.Sync(t.Context()), vaultapi.ErrSealed)
+	expect.Equal(t, "copying", p.guard.Status().Copying, true)
+
+	w.vault.Seal(false)
+	w.must(p.repair(t.Context()))
+	expect.Equal(t, "restored", testutil.MetricSum(t, p.metrics, "signet_revocations_restored_total"), logouts)
+}
+
+func TestCopyReadsNoSegmentWhileRedisIsDown(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.startSynced()
+	w.logOut(p, 8) // some are in a bucket
+	reads := w.vault.Calls("read", logPath+"/0")
+	w.shards[0].setDown(true)
+
+	_ = p.guard.Sync(t.Context())
+
+	expect.Equal(t, "reads", w.vault.Calls("read", logPath+"/0"), reads)
+}
+
+func TestCopyWaitsUntilTheLogIsReadAfterAChange(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.startSynced()
+	w.vault.Seal(true)
+	w.shards[0].restart()
+
+	w.wantError(p.guard.Sync(t.Context()), vaultapi.ErrSealed)
+	expect.Equal(t, "a copy is due", p.guard.Status().Copying, true)
+
+	next := p.log.NextSync()
+	w.wantError(p.guard.Sync(t.Context()), vaultapi.ErrSealed)
+	expect.Equal(t, "reads besides the log's own retries", p.log.NextSync()-next, 0)
+}
+
 func TestDeadShardDoesNotHoldUpTheCopy(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 2)
@@ -113,7 +162,8 @@ func TestEntryThatRedisHasRejectedIsCopiedLater(t *testing.T) {
 	u := w.mustLogIn(p)
 	s.with(func() { s.rejectsWrites = true })
 	_ = named("subject").revoke(t.Context(), p, u)
-	_ = p.guard.Sync(t.Context())
+	w.must(p.poll(t.Context()))
+	expect.Equal(t, "the copy has failed", p.guard.Sync(t.Context()) != nil, true)
 
 	s.with(func() { s.rejectsWrites = false })
 	w.must(p.repair(t.Context()))
@@ -123,8 +173,9 @@ func TestEntryThatRedisHasRejectedIsCopiedLater(t *testing.T) {
 func TestEntryThatIsAboutToExpireIsNotCopied(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
+	w.skew = time.Minute
 	p := w.start()
-	_, err := p.log.Append(t.Context(), revocationlog.Change{Entries: []revocationlog.Entry{{Kind: "token", Key: "jti:a", TTL: time.Second}}})
+	_, err := p.log.Append(t.Context(), revocationlog.Change{Entries: []revocationlog.Entry{{Kind: "token", Key: "jti:a", TTL: w.skew + time.Second}}})
 	w.must(err)
 	w.must(p.repair(t.Context()))
 	expect.Equal(t, "keys", len(w.shards[0].Keys()), 0)
@@ -200,8 +251,9 @@ func TestEntryCannotWriteToAnotherKindOfKey(t *testing.T) {
 // A session that 0.21.0 started does not name its login, so only the index leads to it.
 func TestCopiedLogoutRevokesEarlierSessionsInItsIndex(t *testing.T) {
 	t.Parallel()
-	for began, want := range map[time.Duration]bool{0: true, time.Minute: false} {
+	for began, want := range map[time.Duration]bool{0: true, 5 * time.Second: true, time.Minute: false} {
 		w := newWorld(t, 1)
+		w.skew = 5 * time.Second
 		p, s := w.startSynced(), w.shards[0]
 		login := refresh.Login{SessionNames: []string{"\x00login"}, SignedAt: time.Now()}
 		s.SetTime(login.SignedAt.Add(began))

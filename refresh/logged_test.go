@@ -278,3 +278,111 @@ func TestSessionNameRevokesOnlyEarlierExchanges(t *testing.T) {
 		expect.Equal(t, "denied if exchanged after "+after.String(), denied, want)
 	}
 }
+
+func TestSessionThatOnlyTheLogRevokesIsNotCountedAgain(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"sid", "subject"} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			p := w.startSynced()
+			u := w.mustLogIn(p)
+			restore := w.shards[0].backUp()
+			w.must(named(name).revoke(t.Context(), p, u))
+			restore()
+
+			n, _, err := p.RevokeAll(t.Context(), refresh.Owner{Subject: u.owner.Subject})
+
+			w.must(err)
+			expect.Equal(t, "sessions", n, 0)
+		})
+	}
+}
+
+func TestLoginDuringRevocationOfItsSubjectLasts(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p, second := w.startSynced(), w.startSynced()
+	var token string
+	var loginErr error
+	w.vault.Hook(func(ctx context.Context, _, _ string) {
+		w.vault.Hook(nil)
+		token, _, loginErr = second.Create(ctx, refresh.NewFamily(), refresh.Session{ClientID: "portal", Subject: "user:alice"})
+	})
+
+	_, _, err := p.RevokeAll(t.Context(), refresh.Owner{Subject: "user:alice"})
+	w.must(errors.Join(err, loginErr))
+
+	_, err = p.Inspect(t.Context(), token, "portal")
+	w.must(err)
+}
+
+func TestRevokedClientEndsTokensExchangedFromItsOwn(t *testing.T) {
+	t.Parallel()
+	const skew = 5 * time.Second
+	for name, c := range map[string]struct {
+		issued []time.Duration // each of the client's tokens in the chain, after the revocation
+		want   bool
+	}{
+		"within the clock skew": {[]time.Duration{skew}, true},
+		"later":                 {[]time.Duration{skew + time.Second}, false},
+		"before and later":      {[]time.Duration{-time.Minute, time.Minute}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, at := newWorld(t, 1), time.Now().Truncate(time.Second)
+			p := w.startSynced()
+			w.shards[0].SetTime(at)
+			_, _, err := p.RevokeAll(t.Context(), refresh.Owner{ClientID: "source"})
+			w.must(err)
+			token := refresh.AccessToken{ID: "a", Subject: "user:alice", ClientID: "agent"}
+			for _, after := range c.issued {
+				token.Login = refresh.AddSource(refresh.AccessToken{ClientID: "source", IssuedAt: at.Add(after), Login: token.Login}, skew)
+			}
+
+			denied, err := p.Denied(t.Context(), token)
+
+			w.must(err)
+			expect.Equal(t, "denied", denied, c.want)
+		})
+	}
+}
+
+// A token's iat has whole seconds, so it precedes the revocation.
+func TestNewTokenIsCheckedWithItsWholeSeconds(t *testing.T) {
+	t.Parallel()
+	w, second := newWorld(t, 1), time.Now().Truncate(time.Second)
+	p := w.startSynced()
+	w.shards[0].SetTime(second.Add(100 * time.Millisecond))
+	_, _, err := p.RevokeAll(t.Context(), refresh.Owner{ClientID: "agent"})
+	w.must(err)
+
+	token := refresh.AccessToken{Subject: "user:alice", ClientID: "agent", IssuedAt: second.Add(900 * time.Millisecond)}
+	w.wantError(p.CheckNew(t.Context(), token), refresh.ErrJustRevoked)
+}
+
+// The exchange has just read the session, so a missing one shows that it is not read again.
+func TestNewTokenOfUnrevokedClientNeedsNoReadOfItsSession(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.startSynced()
+	u := w.mustLogIn(p)
+	w.shards[0].Del(recordKey(u.token.SID))
+
+	w.must(p.CheckNew(t.Context(), u.token))
+}
+
+func TestEndingOfOneSessionOutlastsItsTombstone(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	p := w.startSynced()
+	u := w.mustLogIn(p)
+	w.must(named("sid").revoke(t.Context(), p, u))
+	w.shards[0].Del(recordKey(u.token.SID))
+
+	fates, err := p.History(t.Context(), u.owner, 0)
+
+	w.must(err)
+	if len(fates) != 1 {
+		t.Fatalf("got %d fates, want 1", len(fates))
+	}
+	expect.Equal(t, "ending", fates[0].Ending, new(refresh.EndingLogout))
+}

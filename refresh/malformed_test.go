@@ -90,6 +90,15 @@ func TestMalformedScriptResult(t *testing.T) {
 	}
 }
 
+func TestMalformedTombstoneIsNotTrusted(t *testing.T) {
+	t.Parallel()
+	v, err := parseVerdict(redis.NewCmdResult([]any{string(outcomeRevoked), "1", "1r"}, nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect.Equal(t, "outcome", v.outcome, outcomeBad)
+}
+
 func TestOnlyLostResponseIsRetried(t *testing.T) {
 	t.Parallel()
 	for result, want := range map[error]int{nil: 1, errMalformedResult: 1, io.EOF: 2} {
