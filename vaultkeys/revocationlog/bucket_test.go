@@ -2,6 +2,7 @@ package revocationlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -98,6 +99,54 @@ func TestFrozenSegmentsMoveIntoBucketsWhenTheSlotsAreUsedUp(t *testing.T) {
 		f.add(time.Hour, numbered("a", 18)...)
 		expect.Equal(f.t, "keys", f.keys(), slices.Concat(numbered("a", 18), numbered("frozen", slots-1)))
 	})
+}
+
+func TestNewBucketReplacesWhatIsNotPartOfTheLog(t *testing.T) {
+	for name, slot := range map[string]string{
+		"garbled":     "[]",
+		"another log": fmt.Sprintf(`{"v":1,"log":"y","n":%d,"writes":[{"tag":"t"}]}`, slots),
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.overwrite("0", slot)
+				f.add(time.Hour, "a", "b")
+				expect.Equal(f.t, "keys", f.keys(), []string{"a", "b"})
+			})
+		})
+	}
+}
+
+func TestFailedMergeIsNotTakenForDamage(t *testing.T) {
+	for name, c := range map[string]struct {
+		prepare func(*fixture)
+		want    error
+	}{
+		"reading a new bucket's slot": {func(f *fixture) { f.failReads("0") }, vaultapi.ErrUnavailable},
+		"writing a new bucket":        {func(f *fixture) { f.failSegmentWrites(vaultapi.ErrUnavailable) }, vaultapi.ErrUnavailable},
+		"reading the oldest segment": {func(f *fixture) {
+			f.freeze(slots-1, time.Hour)
+			f.failReads("0")
+		}, vaultapi.ErrUnavailable},
+		"other writers always come first": {func(f *fixture) {
+			f.add(time.Hour, "a", "b")
+			f.failSegmentWrites(vaultapi.ErrBadRequest)
+		}, vaultapi.ErrBadRequest},
+		"the head is older than its slot": {func(f *fixture) {
+			f.overwrite("0", fmt.Sprintf(`{"v":1,"log":"x","n":%d,"writes":[{"tag":"t"}]}`, slots))
+		}, vaultapi.ErrConflict},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.freeze(0, time.Hour)
+				c.prepare(f)
+
+				_, err := f.Append(f.t.Context(), change(time.Hour, "x", "y"))
+
+				f.wantError(err, c.want)
+				expect.Equal(f.t, "unreadable", errors.Is(err, ErrUnreadable), false)
+			})
+		})
+	}
 }
 
 func TestMergeKeepsTheLatestTimeAndExpiryOfAKey(t *testing.T) {

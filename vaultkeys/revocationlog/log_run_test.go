@@ -27,6 +27,7 @@ func TestRunWritesOnlyForAReason(t *testing.T) {
 	}{
 		{"none", func(*fixture) {}, 0},
 		{"no write has succeeded", func(f *fixture) { f.Log = f.open() }, 1},
+		{"only a read has succeeded", func(f *fixture) { f.Log = f.open(); f.read() }, 1},
 		{"the last request failed", func(f *fixture) {
 			f.vault.Seal(true)
 			_, err := f.Append(f.t.Context(), Change{})
@@ -158,5 +159,9 @@ func TestLogIsUsableWhileItsRequestsSucceed(t *testing.T) {
 		f.vault.Seal(true)
 		f.runFor(time.Second)
 		expect.Equal(f.t, "while Vault is sealed", usable(), 0)
+
+		_, err := f.Append(f.t.Context(), Change{})
+		f.wantError(err, vaultapi.ErrSealed)
+		expect.Equal(f.t, "still confirmed", f.Status().Confirmed, true)
 	})
 }

@@ -349,6 +349,48 @@ func TestQueueIsWrittenWhenVaultReturns(t *testing.T) {
 	})
 }
 
+// queue leaves keys in the queue of a log whose writes take time.
+func (f *fixture) queue(keys ...string) {
+	f.t.Helper()
+	f.vault.Hook(func(context.Context, string, string) { time.Sleep(time.Millisecond) })
+	f.vault.Seal(true)
+	_, err := f.Append(f.t.Context(), change(time.Hour, keys...))
+	f.wantError(err, vaultapi.ErrSealed)
+	f.vault.Seal(false)
+}
+
+func TestOneWriteStartsTheWholeQueue(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.queue(numbered("a", 5)...)
+
+		f.add(time.Hour, "b")
+		time.Sleep(time.Second)
+
+		expect.Equal(f.t, "queued", f.Status().Queued, 0)
+	})
+}
+
+func TestFlushFailsOnlyIfEntriesRemain(t *testing.T) {
+	for name, c := range map[string]struct {
+		written, queued int
+		want            error
+	}{
+		"several writes":             {0, 5, nil},
+		"the last one fills the log": {23, 1, nil},
+		"Vault is sealed":            {0, 1, vaultapi.ErrSealed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.add(time.Hour, numbered("a", c.written)...)
+				f.queue(numbered("b", c.queued)...)
+				f.vault.Seal(c.want != nil)
+
+				f.wantError(f.Flush(f.t.Context()), c.want)
+			})
+		})
+	}
+}
+
 func TestEntryIsWrittenAlthoughItsCallerHasLeft(t *testing.T) {
 	run(t, func(f *fixture) {
 		ctx, cancel := context.WithCancel(f.t.Context())

@@ -1,6 +1,8 @@
 package revocationlog
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +10,7 @@ import (
 
 	"signet/testutil/expect"
 	"signet/vaultkeys/vaultapi"
+	"signet/vaultkeys/vaulttest"
 )
 
 // failReads makes Vault fail the reads of the named secret.
@@ -15,6 +18,16 @@ func (f *fixture) failReads(name string) {
 	f.vault.Fail(func(op, p string) error {
 		if op == "read" && p == path+"/"+name {
 			return vaultapi.ErrUnavailable
+		}
+		return nil
+	})
+}
+
+// failSegmentWrites makes Vault fail the writes of the first segment.
+func (f *fixture) failSegmentWrites(err error) {
+	f.vault.Fail(func(op, p string) error {
+		if op == "write" && p == path+"/0" {
+			return err
 		}
 		return nil
 	})
@@ -94,6 +107,47 @@ func TestRunErasesExpiredEntries(t *testing.T) {
 	})
 }
 
+func TestFrozenSegmentLeavesTheLogOnlyOnceItIsEmpty(t *testing.T) {
+	meanwhile := func(head string) func(*fixture) {
+		return func(f *fixture) {
+			f.before(func(op, _ string) bool { return op == "write" }, func() { f.overwrite("head", head) })
+		}
+	}
+	for name, c := range map[string]struct {
+		prepare func(*fixture)
+		want    error
+	}{
+		"it has a live entry":         {func(f *fixture) { f.freeze(1, time.Hour) }, nil},
+		"its read fails":              {func(f *fixture) { f.failReads("0") }, vaultapi.ErrUnavailable},
+		"its write fails":             {func(f *fixture) { f.failSegmentWrites(vaultapi.ErrUnavailable) }, vaultapi.ErrUnavailable},
+		"another replica comes first": {func(f *fixture) { f.failSegmentWrites(vaultapi.ErrBadRequest) }, nil},
+		"the log is replaced":         {meanwhile(`{"v":1,"log":"y","n":1,"writes":[{"tag":"t"}]}`), nil},
+		"the log is restored":         {meanwhile(`{"v":1,"log":"x","writes":[{"tag":"t"}]}`), nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.freeze(1, -time.Minute)
+				c.prepare(f)
+
+				f.wantError(f.Erase(f.t.Context()), c.want)
+
+				expect.Equal(f.t, "first segment", f.read().segment.First, 0)
+			})
+		})
+	}
+}
+
+func TestEraseLeavesBucketOfLiveEntriesAlone(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.add(time.Hour, "a", "b")
+		before := f.stored()
+
+		f.must(f.Erase(f.t.Context()))
+
+		expect.Equal(f.t, "secrets", f.stored(), before)
+	})
+}
+
 // remove returns a function that deletes a secret, as `vault kv delete` does.
 func remove(name string) func(*fixture) {
 	return func(f *fixture) {
@@ -159,4 +213,45 @@ func TestUnreadableLogIsReplaced(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReplaceEmptiesSlotThatHoldsAnEarlierSegment(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.freeze(1, time.Hour)
+		f.overwrite("head", fmt.Sprintf(`{"v":1,"log":"x","n":%d,"first":%d,"writes":[{"tag":"t"}]}`, slots+1, slots))
+
+		f.must(f.Replace(f.t.Context()))
+
+		f.must(f.Check(f.t.Context()))
+		expect.Equal(f.t, "an entry keeps the segment", strings.Contains(f.stored(), keepEntry.Key), true)
+	})
+}
+
+// The writer of the later segment has a clock that is behind.
+func TestReplaceKeepsSlotThatHoldsALaterSegment(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.overwrite("0", fmt.Sprintf(`{"v":1,"log":"x","n":%d,"writes":[{"tag":"t","at":1}]}`, slots))
+		f.overwrite("head", `{"v":1,"log":"x","n":1,"writes":[{"tag":"t"}],"buckets":[[20,0]]}`)
+		before := f.vault.Calls("write", path+"/0")
+
+		f.must(f.Replace(f.t.Context()))
+
+		expect.Equal(f.t, "writes", f.vault.Calls("write", path+"/0"), before)
+	})
+}
+
+// onlyMetadata has metadata without a version for each secret, as after `vault kv metadata put`.
+type onlyMetadata struct{ *vaulttest.Fake }
+
+func (v onlyMetadata) Read(ctx context.Context, p string, out any) (vaultapi.Meta, error) {
+	if strings.HasPrefix(p, MetadataPath(path)) {
+		return vaultapi.Meta{}, nil
+	}
+	return v.Fake.Read(ctx, p, out)
+}
+
+func TestSecretWithoutVersionIsNotTakenForDeleted(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.must(f.open(func(c *Config) { c.Vault = onlyMetadata{f.vault} }).Check(f.t.Context()))
+	})
 }

@@ -144,16 +144,45 @@ func TestMemoryOutlastsRestoreOfVault(t *testing.T) {
 
 // After the restore, release 0.22.0 stores other entries under the same number.
 func TestFrozenSegmentIsReadAgainAfterItHasLeftTheLog(t *testing.T) {
+	for name, head := range map[string]string{
+		"in a restore": `{"v":1,"log":"x","writes":[{"tag":"t"}]}`,
+		"by expiring":  `{"v":1,"log":"x","n":1,"first":1,"writes":[{"tag":"t"}]}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				f.freeze(1, time.Hour)
+				f.must(f.syncNow(f.Log))
+				f.overwrite("head", head)
+				f.must(f.syncNow(f.Log))
+
+				f.freeze(1, time.Hour)
+				f.overwrite("0", `{"v":1,"log":"x","writes":[{"tag":"u","entries":["token 0 9999999999 new"]}]}`)
+				f.must(f.syncNow(f.Log))
+				f.wantInMemory(f.Log, "new")
+			})
+		})
+	}
+}
+
+func TestReaderOfUnwrittenLogReturnsNothing(t *testing.T) {
+	run(t, func(f *fixture) { expect.Equal(f.t, "keys", f.keys(), nil) })
+}
+
+func TestReaderDoesNotRetrySegmentThatHasLeftTheLog(t *testing.T) {
 	run(t, func(f *fixture) {
-		f.freeze(1, time.Hour)
-		f.must(f.syncNow(f.Log))
-		f.freeze(0, time.Hour)
-		f.must(f.syncNow(f.Log))
+		f.freeze(2, time.Hour)
+		f.read()
+		f.failReads("1")
+		reader := f.NewReader()
+		_, _, err := reader.Next(f.t.Context())
+		f.wantError(err, vaultapi.ErrUnavailable)
 
 		f.freeze(1, time.Hour)
-		f.overwrite("0", `{"v":1,"log":"x","writes":[{"tag":"u","entries":["token 0 9999999999 new"]}]}`)
-		f.must(f.syncNow(f.Log))
-		f.wantInMemory(f.Log, "new")
+		f.read()
+		entries, _, err := reader.Next(f.t.Context())
+
+		f.must(err)
+		expect.Equal(f.t, "keys", keysOf(entries), []string{"frozen000"})
 	})
 }
 
