@@ -122,6 +122,17 @@ func (u *upgradeTest) auditDays() {
 	}
 }
 
+// auditWatch checks that the watch reads the collector's volume, and that a Job sees its alarms.
+func (u *upgradeTest) auditWatch() {
+	rollout, status, _ := strings.Cut(u.auditCommand("status"), "\n")
+	u.run(rollout)
+
+	requestID, _ := u.signOutsideSignet(time.Now())
+	u.shipToday()
+
+	u.t.Log(u.await(status+` || echo "exit code $?"`, `(?s)MISUSE.*`+requestID+`.*exit code 3`))
+}
+
 // accept adds id to the job's read-only accept file, as the guide describes.
 func (u *upgradeTest) accept(id string) {
 	t := u.t

@@ -46,6 +46,7 @@ func testUpgrade(s *site, previousBinary string) {
 		{"audit on demand", u.auditOnDemand},
 		{"check the nightly job's setup", u.auditCheck},
 		{"accept a failed day", u.auditDays},
+		{"raise an alarm", u.auditWatch},
 	} {
 		u.step(step.name)
 		step.run()
@@ -117,7 +118,7 @@ func (u *upgradeTest) upgrade() {
 	u.wantRejected("--set 'clients[1].nonsense=1'", "pre-upgrade hooks failed")
 	u.await(u.guide.Code(u.t, "Upgrade checks", 0), `clients\[retired\]\.nonsense`)
 
-	u.initVault("signet", "deploy")
+	// Vault keeps the previous release's policies, because the changelog has no step for it.
 	u.run(doctest.Read(u.t, "docs/operate/upgrade.md").BlockWith(u.t, "helm upgrade"))
 	u.awaitVersion(testutil.Version(u.t))
 	if u.caKeyMounted() {
