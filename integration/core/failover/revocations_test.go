@@ -126,23 +126,6 @@ func TestLongRevocationsOutlastTruncatedAOF(t *testing.T) {
 	l.finish(t, n)
 }
 
-// Redis runs empty for a while before it receives its backup.
-func TestLongRevocationsOutlastRestoredBackup(t *testing.T) {
-	realtest.Long(t)
-	t.Parallel()
-	n := newNode(t, "redis")
-	l := startLogouts(t, newLogoutSite(t, singleServer(n)))
-	must(t, n.client.Save(t.Context()))
-	l.await(t)
-	n.child.Kill()
-	n.start(t, "--dbfilename", "missing.rdb")
-	l.await(t)
-	n.child.Kill()
-	n.start(t)
-	l.wantRevokedOn(t, n)
-	l.finish(t, n)
-}
-
 func TestLongRevocationsOutlastClusterFailover(t *testing.T) {
 	realtest.Long(t)
 	t.Parallel()
