@@ -171,14 +171,14 @@ test-openbao: ## run only a selection of those tests against OpenBao (SIGNET_OPE
 test-cluster: images ## run the Kubernetes guide on a cluster, which it does not create (SIGNET_TEST_KUBECONFIG=FILE SIGNET_TEST_LOAD_IMAGES=COMMAND)
 	$(STATIC) $(GO) test $(TEST_GCFLAGS) -tags cluster -vet=off -count=1 -timeout 30m -v $(ARGS) ./integration/cluster
 
-# The race detector would take hours at this size, so the soak leaves it to `make test-all test-long`.
+# The soak does without the race detector, which would take hours at this size.
 soak: export SIGNET_SOAK ?= 1
 soak: build devstack ## run the packages with property tests or long tests that have a full size (100 rotations, 10,000 session histories, 10 failovers, 10,000 traced tokens), in under an hour
 	$(MAKE) -j 2 soak-models soak-servers
 
-# The models compute while the servers' tests wait. They have no timeouts that a low priority could trip.
+# The models compute while the servers' tests wait, so those can hold them up for long.
 soak-models:
-	$(STATIC) nice -n 19 env $(SOAK) $(MODELS)
+	$(STATIC) nice -n 19 env $(SOAK) -timeout 2h $(MODELS)
 
 soak-servers:
 	$(STATIC) $(TEST_LONG) -p 1 -parallel 2 -count=1 -timeout 60m -v $(filter ./integration/core/%,$(SOAK_PACKAGES))

@@ -20,7 +20,7 @@ func outageCount(defaultCount int) int {
 }
 
 // maxRecovery returns how long Signet may take to recover once Redis accepts writes. The limit
-// is tighter in a soak test, which has the machine to itself.
+// is tighter in a soak test, which shares the machine only with work of the lowest priority.
 func maxRecovery() time.Duration {
 	if realtest.Soak() {
 		return 2 * time.Second
@@ -39,7 +39,7 @@ func replicaCount() int {
 // everySlot is the value of outage.affects when a single primary owns all keys.
 func everySlot(int) bool { return true }
 
-// parallelUnlessSoak is for the tests that check [maxRecovery], which must run alone in a soak.
+// parallelUnlessSoak is for the tests that check [maxRecovery], which take turns in a soak.
 func parallelUnlessSoak(t *testing.T) {
 	t.Helper()
 	if !realtest.Soak() {

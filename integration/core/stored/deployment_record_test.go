@@ -262,6 +262,10 @@ func (r *recorder) save(t *testing.T, dir string) {
 		cache, _ := os.ReadFile(filepath.Join(stackDir, cacheFile)) // missing at first
 		return bytes.Contains(cache, []byte(r.KIDs[0])) && bytes.Contains(cache, []byte(r.KIDs[1]))
 	})
+	harness.Eventually(t, maxWait, "the replica has reported both keys", func() bool {
+		reports, _, err := r.stack.Redis.State().Replicas.Read(t.Context())
+		return err == nil && len(reports) == 1 && len(reports[0].JWKS) == len(r.KIDs)
+	})
 	r.Reports = r.readRedis(t, "signet:seen:replicas*") // a replica that stops deletes its report
 	r.replica.Stop(t)
 

@@ -52,14 +52,30 @@ func TestREADME(t *testing.T) {
 			}
 		}
 
-		// The commands that `make run` prints are indented.
-		instructions := regexp.MustCompile(`(?s)In another terminal:\n(.*)`).FindString(devstack.Output())
-		printedCommands := strings.Join(regexp.MustCompile(`(?m)^  .*$`).FindAllString(instructions, -1), "\n")
-		out = Paste(t, shell, enterCheckout+printedCommands)
-		if !strings.Contains(out, `"access_token"`) || strings.Contains(out, `"error"`) {
-			t.Errorf("the commands printed by `make run` failed:\n%s", out)
-		}
+		pastePrintedCommands(t, shell, enterCheckout, devstack)
 	})
+}
+
+// pastePrintedCommands runs the commands that `make run` prints, which are indented.
+func pastePrintedCommands(t *testing.T, shell []string, enterCheckout string, devstack *harness.Devstack) {
+	t.Helper()
+	instructions := regexp.MustCompile(`(?s)In another terminal:\n(.*)`).FindString(devstack.Output())
+	commands := strings.Join(regexp.MustCompile(`(?m)^  .*$`).FindAllString(instructions, -1), "\n")
+	out := Paste(t, shell, enterCheckout+commands)
+	if !strings.Contains(out, `"access_token"`) || strings.Contains(out, `"error"`) {
+		t.Errorf("the commands printed by `make run` failed:\n%s", out)
+	}
+}
+
+// `make run` uses a local image of Vault if the PATH has no Vault.
+func TestRunWithVaultImage(t *testing.T) {
+	t.Parallel()
+	harness.OnlyOn(t, harness.Docker)
+	harness.NeedProgram(t, "jq", "jq")
+
+	devstack := harness.StartDevstack(t)
+
+	pastePrintedCommands(t, []string{"sh"}, "cd '"+checkoutWith(t, devstack)+"'\n", devstack)
 }
 
 // TestDocs pastes the commands that create operators' Vault tokens into each shell and runs
