@@ -343,7 +343,9 @@ func (r *recorder) readRedis(t *testing.T, pattern string) map[string]redisKey {
 		case "hash":
 			key.Hash = client.HGetAll(ctx, name).Val()
 		case "zset":
-			key.SortedSet = client.ZRangeWithScores(ctx, name, 0, -1).Val()
+			for _, z := range client.ZRangeWithScores(ctx, name, 0, -1).Val() {
+				key.SortedSet = append(key.SortedSet, member{Score: z.Score, Value: fmt.Append(nil, z.Member)})
+			}
 		case "none":
 			continue // expired since it was listed
 		default:

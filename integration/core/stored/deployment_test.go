@@ -112,8 +112,15 @@ type keyList struct {
 type redisKey struct {
 	String    []byte            `json:"string,omitempty"`
 	Hash      map[string]string `json:"hash,omitempty"`
-	SortedSet []redis.Z         `json:"zset,omitempty"`
+	SortedSet []member          `json:"members,omitempty"`
+	TextSet   []redis.Z         `json:"zset,omitempty"` // a sorted set in recordings before 0.23.0
 	Expires   time.Time         `json:"expires,omitzero"`
+}
+
+// A member of a sorted set can be binary, which a JSON string cannot hold.
+type member struct {
+	Score float64 `json:"score"`
+	Value []byte  `json:"value"`
 }
 
 func TestDeployments(t *testing.T) {
@@ -252,7 +259,11 @@ func (s *site) reset(t *testing.T, keys map[string]redisKey, log logSecrets) {
 		case key.Hash != nil:
 			pipeline.HSet(ctx, name, key.Hash)
 		case key.SortedSet != nil:
-			pipeline.ZAdd(ctx, name, key.SortedSet...)
+			for _, m := range key.SortedSet {
+				pipeline.ZAdd(ctx, name, redis.Z{Score: m.Score, Member: m.Value})
+			}
+		case key.TextSet != nil:
+			pipeline.ZAdd(ctx, name, key.TextSet...)
 		default:
 			pipeline.Set(ctx, name, key.String, 0)
 		}
