@@ -13,7 +13,8 @@ SHIPPED := integration/shipped/... deploy/...
 
 # These packages have no concurrency, so they run without the race detector.
 # integration/shipped/build/makefile_test.go checks that.
-SEQUENTIAL := auditor/apilog auditor/reconcile internal/strictyaml
+SEQUENTIAL := auditor/apilog auditor/reconcile auditor/records cmd/signet/internal/clientcmd \
+  cmd/signet/internal/setupcmd config internal/strictyaml
 
 # Simulations, failovers and checks of HTML layout are slow, so only `make test-long` runs them.
 LONG := ^TestLong
@@ -173,7 +174,7 @@ test-cluster: images ## run the Kubernetes guide on a cluster, which it does not
 
 # The soak does without the race detector, which would take hours at this size.
 soak: export SIGNET_SOAK ?= 1
-soak: build devstack ## run the packages with property tests or long tests that have a full size (100 rotations, 10,000 session histories, 10 failovers, 10,000 traced tokens), in under an hour
+soak: build devstack ## run the packages with property tests or long tests that have a full size (100 rotations, 10,000 session histories, 10 failovers, 10,000 traced tokens)
 	$(MAKE) -j 2 soak-models soak-servers
 
 # The models compute while the servers' tests wait, so those can hold them up for long.
